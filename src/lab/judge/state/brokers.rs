@@ -130,6 +130,9 @@ impl ClusterState {
             replica.log.power_lost |= power_lost;
             replica.is_loss_unheard |= power_lost;
             replica.is_replaced &= !power_lost || replica.log.log_end() == Offset::ZERO;
+            if power_lost {
+                replica.led_after_power_loss = None;
+            }
             if power_lost && partition.may_lead(broker) {
                 self.ledger.begin(
                     self.now,

@@ -142,6 +142,8 @@ pub(crate) struct Replica {
     pub is_loaded: bool,
     /// It lost power after the controller had last registered its broker.
     pub is_loss_unheard: bool,
+    /// The first epoch in which it has led since its last power loss.
+    pub led_after_power_loss: Option<LeaderEpoch>,
     /// It lost its log with a replaced disk, and has not lost power with a new log since.
     pub is_replaced: bool,
     /// Its whole directory has gone at some time, such as with its disk or in a reassignment.
@@ -189,6 +191,7 @@ impl Replica {
             is_closed: false,
             is_loaded: false,
             is_loss_unheard: false,
+            led_after_power_loss: None,
             is_replaced: false,
             was_emptied: false,
             leads: None,

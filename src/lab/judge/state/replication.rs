@@ -366,6 +366,7 @@ impl ClusterState {
         let (id, end) = (partition.id, partition.high_watermark);
         let second = one_leader_per_epoch::check(partition, broker, epoch);
         partition.leaders.insert(epoch, broker);
+        partition.replica_mut(broker).led_after_power_loss.get_or_insert(epoch);
         partition.note_log_start(self.now.event, broker);
         let others = partition
             .logs

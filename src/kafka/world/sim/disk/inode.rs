@@ -79,6 +79,13 @@ impl Inode {
     pub(super) fn truncate(&mut self, len: u64) {
         assert!(len <= self.len());
         self.commit_written();
+
+        // If a lying fsync has confirmed only appended bytes, and all of them go, the lie can no
+        // longer do harm. It must not be blamed if a power loss undoes this truncation.
+        if self.shadow.is_empty() && len <= self.durable_len {
+            self.falsely_synced = None;
+        }
+
         let last = len / PAGE_BYTES;
         let stays_dirty =
             !len.is_multiple_of(PAGE_BYTES) && self.pending_pages().binary_search(&last).is_ok();

@@ -111,7 +111,13 @@ pub fn why_lacking(
     member: BrokerId,
     offset: Offset,
 ) -> Option<Allowance> {
+    let is_outdated = |loss: &Allowance| {
+        loss.cause() == Cause::InSyncReplicaLostPower
+            && has_succeeded_since_power_loss(partition, leader, member)
+    };
+
     lost_copy(state, partition, member, offset)
+        .filter(|loss| !is_outdated(loss))
         .or_else(|| {
             state
                 .suspension(Durability, Subject::Replica(partition.id, member))
@@ -122,4 +128,27 @@ pub fn why_lacking(
             state.suspension(Durability, Subject::Partition(partition.id)).covering(offset).find()
         })
         .or_else(|| unheard_loss(state, partition, leader, offset..offset + 1))
+}
+
+/// Whether `member` has led since its power loss, and `leader` came after that.
+///
+/// The last replica never leaves the ISR, so nothing else ends the excuse of its power loss. But a
+/// new leader counts only the fetches that it has served itself (`Replica.resetReplicaState`).
+fn has_succeeded_since_power_loss(
+    partition: &Partition,
+    leader: BrokerId,
+    member: BrokerId,
+) -> bool {
+    let Some(leader) = partition.replica(leader) else { return false };
+    let Some(member) = partition.replica(member) else { return false };
+
+    // A leader that has missed its own replacement keeps what it knew of its followers.
+    if leader.broker == member.broker || leader.leadership.stale_to.is_some() {
+        return false;
+    }
+
+    match (member.led_after_power_loss, leader.leads) {
+        (Some(earlier), Some(current)) => earlier < current,
+        _ => false,
+    }
 }

@@ -431,3 +431,19 @@ fn a_disk_knows_the_writes_that_it_has_confirmed_and_not_kept() {
         assert_eq!(sim.unkept_writes("a", true), []);
     });
 }
+
+#[test]
+fn a_lie_ends_when_all_the_bytes_that_it_has_confirmed_are_truncated() {
+    for (len, is_unkept) in [(0, false), (1, false), (2, true)] {
+        on_disk(1, move |sim, disk, _| {
+            let mut file = file_of(disk, "log", 1);
+            let fault = sim.begin_disk_fault("a", DiskFault::SyncLie, everywhere());
+            file.append(b"23").unwrap();
+            file.sync().unwrap();
+            sim.end_disk_fault("a", fault);
+
+            file.truncate(len).unwrap();
+            assert_eq!(!sim.unkept_writes("a", true).is_empty(), is_unkept, "at {len} bytes");
+        });
+    }
+}
