@@ -39,7 +39,7 @@ def api():
     while True:
         with server.accept()[0] as peer:
             try:
-                if (value := peer.recv(100)).isdigit():
+                if (value := peer.recv(100).strip()).isdigit():
                     done.add(value)
                 peer.sendall(b"%d\n" % len(done))
             except OSError:
