@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_judge::check::{self, Anomaly, Evidence, LostLatest, LostWrite, Unseen};
-use faultline_judge::{Judge, Ruling, RunOutcome, examine};
+use faultline_judge::{Judge, Rule, Ruling, RunOutcome, examine};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
@@ -349,6 +349,16 @@ impl Planted {
         };
         let always_bugs = &kinds(true) - &kinds(false);
         let mut remaining = damage(&scenario);
+
+        // With other leaders, a defect can leave its partition unreadable. Nobody can then tell
+        // whether its records are lost. That excuses nothing if being unreadable is itself a bug.
+        let unreadable: BTreeSet<_> = remaining
+            .iter()
+            .filter(|it| it.rule == Rule::Unreadable.name() && it.ruling.is_bug())
+            .map(|it| it.kind().1)
+            .collect();
+        remaining.retain(|it| it.ruling != Ruling::Unknown || !unreadable.contains(&it.kind().1));
+
         remaining.retain(|it| {
             it.date.is_none_or(|date| date >= PRELUDE) && always_bugs.contains(&it.kind())
         });
