@@ -38,6 +38,15 @@ fn suffix(name: &str, all: usize) -> Option<String> {
     Some(if all > 1 { format!("-{name}") } else { String::new() })
 }
 
+/// The three sends in the middle of the work that follow the longest pauses, the longest first.
+fn likely_batch_starts(sends: &[Duration]) -> Vec<Duration> {
+    let middle = &sends[sends.len() / 4..(sends.len() * 3).div_ceil(4)];
+    let mut neighbours: Vec<&[Duration]> = middle.windows(2).collect();
+    neighbours.sort_by_key(|pair| pair[1] - pair[0]);
+
+    neighbours.iter().rev().take(3).map(|pair| pair[1]).collect()
+}
+
 impl Baseline {
     /// The first aim is for the whole program. Each other one adds an output, a flush, a companion
     /// or one of its calls.
@@ -50,18 +59,25 @@ impl Baseline {
         }));
         for output in &self.outputs {
             let own = self.aim_at_output(&whole, output);
-            // The longest pause in the middle of its sends precedes a new batch.
-            let sends = &output.own_sends;
-            let middle = &sends[sends.len() / 4..(sends.len() * 3).div_ceil(4)];
-            let send = middle.windows(2).max_by_key(|it| it[1] - it[0]).map(|it| it[1]);
+            let batch_starts = likely_batch_starts(&output.own_sends);
+            let send = batch_starts.first().copied();
+
             // A sticky partitioner may have sent a partition its last record before that.
             let mut targets = Vec::from_iter(output.partitions.iter().map(|(partition, last)| {
                 (format!("leader({partition})"), send.map(|at| at.min(*last)))
             }));
-            // A leader would also reject the other writers of a topic.
+
+            // A leader would also reject the other writers of a topic. Without a leader as its
+            // target, the fault may hit the last record of a batch, so each run has its own batch.
             if targets.is_empty() {
-                targets.push((whole["self"].clone(), send));
+                for start in batch_starts {
+                    targets.push((whole["self"].clone(), Some(start)));
+                }
             }
+            if targets.is_empty() {
+                targets.push((whole["self"].clone(), None));
+            }
+
             for (number, (target, send)) in (1..=3).zip(targets) {
                 all.push(with(
                     &own,

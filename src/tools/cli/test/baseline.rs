@@ -126,7 +126,7 @@ pub(super) struct Output {
     /// The same for the records that the program itself has sent.
     pub own_sends: Vec<Duration>,
     /// The partitions that have those records, each with the time of its last one. It is empty if
-    /// another machine writes there too.
+    /// another machine still writes there when the program has begun.
     pub partitions: BTreeMap<String, Duration>,
     /// The distinct and the redundant records that each run must leave there.
     pub expected: Option<(u64, u64)>,
@@ -375,8 +375,12 @@ impl Baseline {
             let own = all.iter().filter(|(_, sent)| *sent.producer == *trial.name);
             let times = own.clone().map(|(_, sent)| trial.since_start(sent.placed.at));
             output.own_sends = times.sorted().dedup().collect();
-            if own.count() == all.len() {
-                for (partition, sent) in all {
+
+            let first_own = own.clone().map(|(_, sent)| sent.placed.at).min();
+            let others = all.iter().filter(|(_, sent)| *sent.producer != *trial.name);
+            let last_other = others.map(|(_, sent)| sent.placed.at).max();
+            if last_other < first_own {
+                for (partition, sent) in own {
                     let last = output.partitions.entry(partition.to_string()).or_default();
                     *last = trial.since_start(sent.placed.at).max(*last);
                 }
