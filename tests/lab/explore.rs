@@ -150,6 +150,22 @@ fn a_crash_of_a_member_skips_records_only_if_it_commits_first() {
     assert_eq!(skips, [Some(1), None]);
 }
 
+#[test]
+#[ignore = "long; `cargo xtask test explore` runs it"]
+fn a_group_that_starts_at_the_end_hides_no_skip_of_a_fault() {
+    for start in 0..sweep(1, 4) {
+        // The group has no commit, so it jumps to the end again after a crash.
+        let workloads = format!(
+            "records = 5\nrate = 0.4\nacks = 'all'\n\
+             [[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'g'\nstart = '{start}s'\n\
+             config = {{ 'enable.auto.commit' = false, 'session.timeout.ms' = 6000 }}"
+        );
+        let scenario = scenario(3, "config.'offsets.topic.num.partitions' = 1", &workloads);
+        let explored = search_for(&Outcome::Skipped, &scenario, only(1, &[Kind::ClientCrash]));
+        assert_eq!(explored.fewest_faults, Some(1), "{workloads}");
+    }
+}
+
 /// The number of all schedules, and the fewest failures of each outcome.
 fn outcomes(scenario: &Scenario, options: Options) -> (usize, BTreeMap<Outcome, usize>) {
     let (failures, never, mut tally) = (options.failures, AtomicBool::new(false), Tally::default());

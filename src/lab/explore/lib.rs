@@ -13,6 +13,7 @@
 //! 3. [`Explored`] says that one failure is enough, and its [`Witness`] is that scenario as a file.
 
 mod alphabet;
+mod misses;
 mod result;
 mod sample;
 mod search;
@@ -30,6 +31,7 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Fault, FaultKind, ProcessAction, Role, Scenario, Target, Variant, When};
 use faultline_timeline::End;
 use faultline_trace::{Phase, TraceKind};
+use misses::UsualMisses;
 pub use result::{Explored, Witness};
 pub use search::{Round, Rounds, Tally};
 use serde::{Deserialize, Serialize};
@@ -130,24 +132,13 @@ pub struct Space {
     plain: RunOutcome,
     /// The time at which its workloads and its own faults were over.
     length: Duration,
-    /// Whether a group misses records even then, as one that begins at the end of the log does.
-    always_misses: bool,
+    usual_misses: UsualMisses,
 }
 
 fn length(run: &RunOutcome) -> Duration {
     let events = run.all_events();
     let healed = events.iter().find(|event| event.what == TraceKind::Phase(Phase::Healed));
     healed.map_or(run.ended_at, |event| event.at).since(run.started_at)
-}
-
-fn has_missed(run: &RunOutcome) -> bool {
-    run.groups.is_some()
-        && run
-            .timeline
-            .consumers(&[])
-            .partitions
-            .iter()
-            .any(|reading| reading.has_passed || reading.jumped > 0)
 }
 
 /// Gives a fixed end to the faults and loads that last until a run heals. An added fault postpones
@@ -193,7 +184,7 @@ impl Space {
         let plain = run_one(&base, 0, base.seed, RunOptions::default());
         Space {
             length: length(&plain),
-            always_misses: has_missed(&plain),
+            usual_misses: UsualMisses::of(&plain),
             base,
             point,
             options,
@@ -382,14 +373,10 @@ impl Space {
             let is_excused = self.accepts_defects() && self.accepts_losses(&account);
             outcomes.insert(if is_excused { Outcome::AcceptedDefect } else { Outcome::Lost });
         }
-        let jumped: u64 = figures.consumers.partitions.iter().map(|reading| reading.jumped).sum();
-        let missed_anyway = if self.always_misses { jumped } else { 0 };
-        if figures.group_counts.skipped > missed_anyway {
+        if figures.group_counts.skipped > self.usual_misses.skipped_in(&account) {
             outcomes.insert(Outcome::Skipped);
         }
-        if !self.always_misses
-            && figures.consumers.partitions.iter().any(|reading| reading.has_passed)
-        {
+        if figures.consumers.partitions.iter().any(|it| self.usual_misses.has_passed_newly(it)) {
             outcomes.insert(Outcome::Unprocessed);
         }
 

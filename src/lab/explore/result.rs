@@ -295,7 +295,12 @@ impl Space {
                 "records that a group never reaches, because it stalls or retention is faster",
             ),
             (
-                self.always_misses,
+                !self.usual_misses.passing.is_empty(),
+                "records that a group passes without a commit, because it does so even without a \
+                 failure",
+            ),
+            (
+                !self.usual_misses.late.is_empty(),
                 "records before a group's first position, because it misses some even without a \
                  failure",
             ),

@@ -37,6 +37,11 @@ impl Position {
         self.moves.first().map(|first| first.at)
     }
 
+    /// Whether the first position was already beyond a record.
+    pub fn has_begun_after(&self, record: &Record) -> bool {
+        self.began().is_some_and(|began| self.passed(record) == Some(began))
+    }
+
     /// The moment at which the group first moved past a record. A group can cross the offset before
     /// the producer has its acknowledgement. A group that already stood beyond the offset passes
     /// the record with its next own move.

@@ -10,6 +10,7 @@ use faultline_judge::Class;
 use faultline_protocol::topic_of;
 use faultline_scenario::{Comparison, Variant};
 use faultline_timeline::Figure;
+use faultline_timeline::groups::{Consumers, Wait};
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
@@ -147,7 +148,40 @@ fn listed_harm(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Har
         Some(Figure::Lag | Figure::ProcessingDelay) if is_excess => &[Late, Unprocessed],
         _ => expectation.harm.as_slice(),
     };
-    kinds.iter().copied().find(|kind| figures.total(*kind).amount > 0)
+    let mut present = kinds.iter().copied().filter(|kind| figures.total(*kind).amount > 0);
+    present.find(|kind| !is_other_backlog(*kind, expectation, &figures.consumers))
+}
+
+/// Whether the late or unprocessed records that an answer would explain are not those of the lag or
+/// delay in question. They are in another topic, or make up less than half of it.
+fn is_other_backlog(harm: Harm, expectation: &ExpectationReport, consumers: &Consumers) -> bool {
+    let figure = match expectation.figure {
+        Some(figure @ (Figure::Lag | Figure::CommittedLag | Figure::ProcessingDelay)) => figure,
+        _ => return false,
+    };
+    let reading = match harm {
+        Harm::Late => consumers.latest().map(|(reading, _)| reading),
+        Harm::Unprocessed => consumers.partitions.iter().max_by_key(|it| it.unprocessed),
+        _ => None,
+    };
+    let Some(reading) = reading else { return false };
+
+    let topic = topic_of(&reading.partition);
+    if expectation.topic.as_ref().is_some_and(|asked| asked != topic) {
+        return true;
+    }
+
+    let explained = match (harm, figure) {
+        (Harm::Late, Figure::ProcessingDelay) => length_ms(reading.longest),
+        (Harm::Late, _) => reading.lag_in_longest,
+        (_, Figure::ProcessingDelay) => length_ms(reading.first_unprocessed),
+        _ => reading.unprocessed,
+    };
+    explained * 2 < expectation.actual
+}
+
+fn length_ms(wait: Option<Wait>) -> u64 {
+    wait.map_or(0, |wait| wait.lasted.as_millis() as u64)
 }
 
 /// Whether the sends that took at least `p99_ms` spent most of that time in the write outages that

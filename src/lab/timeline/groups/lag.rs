@@ -8,7 +8,6 @@ use faultline_world::name::Name;
 
 use super::state::{Group, Progress};
 use super::{Changes, LATE, Reading, Stall, Wait};
-use crate::position::Position;
 use crate::records::Record;
 use crate::{Moment, Timeline};
 
@@ -33,7 +32,7 @@ impl Group {
         let position = progress.map(|progress| &progress.position);
         let passed = position.and_then(|position| position.passed(record));
         // A group that began after a record has never had it waiting.
-        if passed.is_some() && passed == position.and_then(Position::began) {
+        if position.is_some_and(|position| position.has_begun_after(record)) {
             return None;
         }
 
@@ -185,6 +184,10 @@ impl Group {
 
         let changes = self.lag_changes(timeline, records);
         reading.lag = changes.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+        if let Some(Wait { from, until, .. }) = reading.longest {
+            let meanwhile = changes.iter().filter(|(at, _)| (from..=until).contains(&at.event));
+            reading.lag_in_longest = meanwhile.map(|(_, lag)| *lag).max().unwrap_or(0);
+        }
         (reading, changes)
     }
 

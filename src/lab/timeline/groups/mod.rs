@@ -126,6 +126,9 @@ pub struct Reading {
     pub is_cut_short: bool,
     /// The most records that waited at once. [`Stall`] says when a record waits.
     pub lag: u64,
+    /// The most records that waited at once during the [`longest`](Reading::longest) wait.
+    #[serde(skip)]
+    pub lag_in_longest: u64,
     /// The longest time from the wish to send a record until it was first processed, or was left
     /// unprocessed.
     pub processing_delay_ms: u64,
@@ -309,6 +312,13 @@ impl Timeline {
         let mut all = self.passed(is_replaced);
         all.retain(|it| !self.is_exhausted(it));
         all
+    }
+
+    /// Whether the first position of a group was already beyond a record.
+    pub fn has_begun_after(&self, group: Name, record: &Record) -> bool {
+        let group = self.groups.groups.iter().find(|it| it.name == group);
+        let progress = group.and_then(|group| group.partitions.get(&record.partition));
+        progress.is_some_and(|progress| progress.position.has_begun_after(record))
     }
 
     /// The records that share groups have given up after their last deliveries, in no order.
