@@ -47,6 +47,8 @@ pub struct Run<'a> {
     /// The events of each machine that belong to no partition. A member also has those of its
     /// group's coordinator.
     by_machine: FxHashMap<Name, Vec<usize>>,
+    /// The successful commits of each member, in all of its partitions.
+    commits: FxHashMap<Name, Vec<usize>>,
     leaderships: FxHashMap<Name, Vec<&'a Leadership>>,
     holdings: RefCell<FxHashMap<Name, Rc<Holdings>>>,
     /// The starts and the stops of each machine, and the failures of its log directories.
@@ -84,6 +86,7 @@ impl<'a> Run<'a> {
             judge: OnceCell::new(),
             by_partition: FxHashMap::default(),
             by_machine: FxHashMap::default(),
+            commits: FxHashMap::default(),
             leaderships: FxHashMap::default(),
             lives: FxHashMap::default(),
             waits: FxHashMap::default(),
@@ -140,6 +143,7 @@ impl<'a> Run<'a> {
                 let views = self.isr_views.entry((partition.name, event.machine)).or_default();
                 views.push((at, maximal_isr));
             }
+            TraceKind::Committed { .. } => self.commits.entry(event.machine).or_default().push(at),
             TraceKind::FaultHit { .. } => self.hits.push(at),
             TraceKind::Failed { partition, value, error }
             | TraceKind::Unknown { partition, value, error }
@@ -200,6 +204,12 @@ impl<'a> Run<'a> {
         is_wanted: impl Fn(&TraceKind) -> bool,
     ) -> Option<usize> {
         let (at, _) = self.machine_events(machine, range).rfind(|(_, what)| is_wanted(what))?;
+        Some(at)
+    }
+
+    /// The last successful commit of a member before an event.
+    pub(crate) fn last_commit(&self, member: Name, before: usize) -> Option<usize> {
+        let (at, _) = self.among(self.commits.get(&member), 0..before).next_back()?;
         Some(at)
     }
 

@@ -280,8 +280,9 @@ impl Story<'_, '_> {
             return Some(Mode::RequestRejected);
         }
 
-        let is_commit = |it: &TraceKind| matches!(it, TraceKind::Committed { .. });
-        let mut life = run.machine_events(member, 0..at).rev().take_while(|(_, it)| !is_commit(it));
+        // A successful commit shows that the member has recovered from all earlier evictions.
+        let committed = run.last_commit(member, at).unwrap_or(0);
+        let mut life = run.machine_events(member, committed..at).rev();
         self.decide_coordinator(member, CoordinatorOf::Group, period, now)
             .or_else(|| life.find_map(|(at, _)| self.decide_eviction(at, member)))
     }

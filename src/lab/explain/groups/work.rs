@@ -171,11 +171,12 @@ impl Run<'_> {
         }
 
         // A new coordinator gives a dead member a whole session, so the member may have ended
-        // earlier.
-        let later_work = self.first_event(member, ended..before, |what| {
-            matches!(what, TraceKind::Processed { .. } | TraceKind::Committed { .. })
+        // earlier. But one that has owned a partition since then has returned.
+        let returned = self.first_event(member, ended..before, |what| match what {
+            TraceKind::Member(MemberEvent::Owns { partitions }) => !partitions.is_empty(),
+            _ => false,
         });
-        if later_work.is_some() { None } else { Some(ended) }
+        if returned.is_some() { None } else { Some(ended) }
     }
 
     /// The setting for the session of a member, and its value.
