@@ -174,8 +174,8 @@ pub(crate) enum Difference {
     Calm(Box<Difference>),
     /// It has this difference, and its faults come later and last longer.
     Stretched(Box<Difference>),
-    /// It has this difference, and the record that cannot be processed is the next one.
-    NextRecord(Box<Difference>),
+    /// It has this difference, and the record that cannot be processed has moved by this step.
+    MovedRecord(Box<Difference>, i64),
     /// It has this difference, and its producers stop halfway.
     HalfLoad(Box<Difference>),
     /// It has this difference, and lacks the fault with this index.

@@ -133,26 +133,36 @@ fn only_postpones(lab: &mut Lab<'_>, gauge: Gauge, changed: &Plan) -> Result<boo
     }
 }
 
-/// Whether the harm returns if the next record fails instead. No seed moves a record that a fault
-/// names, so polls of ten would always end just before record 50.
+/// Whether the harm returns if a neighbouring record fails instead. No seed moves a record that a
+/// fault names, so polls of ten would always end just before record 50. Both neighbours are tried,
+/// because one may not exist, or may come after the fault has ended.
 fn only_dodges(lab: &mut Lab<'_>, gauge: Gauge, changed: &Plan) -> Result<bool, Spent> {
-    let mut plan = changed.clone();
+    for step in [1, -1] {
+        let Some(plan) = with_moved_record(changed, step) else { continue };
+        let moved = lab.trial(&plan, lab.original.seed())?;
+        if gauge.amount(&moved) > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Adds `step` to each record that a fault lets fail. Returns `None` if that changes nothing.
+fn with_moved_record(plan: &Plan, step: i64) -> Option<Plan> {
+    let mut plan = plan.clone();
     let mut has_moved = false;
     for fault in &mut plan.variant_mut().faults {
         if let Action::Process(ProcessAction::ProcessingFails { record: Some(record) }) =
             &mut fault.action
+            && let Some(neighbour) = record.checked_add_signed(step)
         {
-            *record += 1;
+            *record = neighbour;
             has_moved = true;
         }
     }
-    if !has_moved {
-        return Ok(false);
-    }
 
-    plan.difference = Difference::NextRecord(Box::new(plan.difference));
-    let moved = lab.trial(&plan, lab.original.seed())?;
-    Ok(gauge.amount(&moved) > 0)
+    plan.difference = Difference::MovedRecord(Box::new(plan.difference), step);
+    if has_moved { Some(plan) } else { None }
 }
 
 /// A longer wait is a fair price. So is a send that fails or is repeated, if it would otherwise be
