@@ -115,8 +115,11 @@ impl Opening {
         let story = run.first_story();
         // The title of a failed run does not name the mode, so the mechanism begins with it.
         let is_mode_named = has_own_line && first.is_some();
-        let why = why_paragraph(run, is_mode_named, language);
+        let mut why = why_paragraph(run, is_mode_named, language);
         let has_why = !why.is_empty();
+        if !has_why && fails_for_bare_figure(run) {
+            why = language.say("why-not-known", json!({}));
+        }
 
         let needs = run.needs_of(first, story);
         let fix = fix_of(run, first, story.and_then(|story| story.mode), language);
@@ -173,7 +176,9 @@ fn opening_line(
         Verdict::AsExpected if has_right_result(run) => {
             language.paragraph([language.say("right-result", json!({}))].into_iter().chain(harm))
         }
-        Verdict::AsExpected if let Some(harm) = harm => harm,
+        Verdict::AsExpected if let Some(harm) = harm => {
+            language.paragraph(met_expectations(run, language).into_iter().chain([harm]))
+        }
         // The title also names the metric that refutes a claim, and records that were deleted
         // on purpose.
         _ if language == Language::English => title(all),
@@ -190,6 +195,32 @@ fn opening_line(
             language.say("run-failed", json!({ "verdict": verdict })) + &harm.unwrap_or_default()
         }
     }
+}
+
+/// Says that the expectations are met, if the harm that follows is about none of them. A reader
+/// would otherwise treat that harm as the answer to the file's question.
+fn met_expectations(run: &JudgedRun, language: Language) -> Option<String> {
+    let is_asked = run.question.is_some_and(|question| question.harm.is_some());
+    let are_met = run.conclusion.result_of_expectations() == Expectations::Met;
+    if is_asked || !are_met || !run.applications.is_empty() {
+        return None;
+    }
+
+    let expectations = &run.conclusion.expectations;
+    let harm = run.harms.first()?.kind.counted_as();
+    if expectations.iter().any(|expected| expected.harm == Some(harm) && expected.actual > 0) {
+        return None;
+    }
+
+    let first = expectations.first()?;
+    let text = format!("{} {}", first.subject(), first.expected.replace("==", "="));
+    Some(language.say("expectations-met", json!({ "amount": expectations.len(), "text": text })))
+}
+
+/// Whether the answer is about a failed expectation that no listed harm explains.
+fn fails_for_bare_figure(run: &JudgedRun) -> bool {
+    run.question.is_some_and(|question| question.has_failed)
+        && run.first_occurrence().is_some_and(|first| matches!(first.harm, Harm::Beyond(_)))
 }
 
 /// The mechanism of the first story. In English it begins with the mode, unless the opening line

@@ -119,6 +119,7 @@ impl<'a> Worded<'a> {
         if !ranges.is_empty() {
             let fields = json!({ "offsets": ranges, "amount": story.same_fate.records });
             place["offsets"] = json!(language.say("offset-ranges", fields));
+            place["amount"] = json!(story.same_fate.records);
         }
         let seen = story.mode.and_then(|mode| language.mode_seen(mode, &story.statements, place));
 

@@ -30,20 +30,20 @@ mode-acknowledged-before-replication = acknowledged before replication
 
 mode-unclean-election = unclean election
     .seen = Broker {$elected-leader} became leader of {$partition} without {$offsets}, while other replicas
-        ({$held-holders}) still had them.
+        ({$held-holders}) still had {them}.
     .rule = An unclean election takes a replica from outside the ISR, and the others then truncate their logs to match
         it.
     .fix = Forbid unclean elections, and accept that the partition waits for an in-sync replica.
 
 mode-last-replica-standing = last replica standing
     .seen = {$copy-lost-machine} lost its unflushed copy of {$offsets} in a power loss, and then led {$partition}.
-        Other replicas ({$held-holders}) still had them, and had to truncate.
+        Other replicas ({$held-holders}) still had {them}, and had to truncate.
     .rule = The controller trusts the last replica of the ISR, although a power loss may have shortened its log
         (KIP-966).
     .fix = Use eligible leader replicas with min.insync.replicas=2.
 
 mode-disk-lost-its-data = disk lost its data
-    .seen = {$copy-lost-machine} restarted without {$offsets} of {$partition}, because its disk no longer had them. No
+    .seen = {$copy-lost-machine} restarted without {$offsets} of {$partition}, because its disk no longer had {them}. No
         replica that could lead had another copy.
     .rule = Kafka relies on a disk to keep what was written to it, and only a replica on another disk can replace it.
     .fix = Keep the logs on durable, independent disks, and replace one broker at a time.
@@ -62,7 +62,7 @@ mode-cluster-metadata-lost = cluster metadata lost
 
 mode-only-one-copy = only one copy
     .seen = The ISR of {$partition} was {$isr-isr}, so {$appended-machine} committed {$offsets} alone. It then lost
-        power before it had flushed them.
+        power before it had flushed {them}.
     .rule = Kafka commits a record once the in-sync replicas have it in memory. That can be one broker, unless there
         are more replicas and min.insync.replicas demands two.
     .fix = Use three replicas, acks=all and min.insync.replicas=2.

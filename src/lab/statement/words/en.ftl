@@ -613,6 +613,14 @@ were = {$amount ->
     [1] was
    *[other] were
     }
+them = {$amount ->
+    [1] it
+   *[other] them
+    }
+expectations-met = {$amount ->
+    [1] The expectation {$text} is met.
+   *[other] All expectations are met.
+    }
 right-result = The result is the same as without faults.
 run-failed = {$verdict ->
     [failed] An expectation failed.
@@ -621,6 +629,7 @@ run-failed = {$verdict ->
    *[other] The run failed.
     }
 why = Why
+why-not-known = The mechanism behind this figure is not known.
 because = Why: {$text}
 fix = Fix
 trade = Trade

@@ -131,10 +131,11 @@ fn every_mode_has_words_whose_slots_are_fields_of_statements() {
 
 #[test]
 fn both_languages_have_the_same_messages_with_the_same_fields() {
-    let [english, chinese] = Language::ALL.map(messages);
-    // Chinese verbs have no plural.
+    let [mut english, chinese] = Language::ALL.map(messages);
+    // Chinese verbs have no plural, and the Chinese texts need no pronoun for offsets.
+    english.insert("them", String::new());
     assert_eq!(
-        Vec::from_iter(english.keys().filter(|name| **name != "were")),
+        Vec::from_iter(english.keys().filter(|name| !["were", "them"].contains(name))),
         Vec::from_iter(chinese.keys())
     );
     for name in chinese.keys() {

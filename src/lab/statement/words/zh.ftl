@@ -560,6 +560,10 @@ lag-reached = {$lag ->
     [null] {""}
    *[other] ，按已提交 offset 计算的 lag 最高达到 {$lag}
     }
+expectations-met = {$amount ->
+    [1] 预期 {$text} 已满足。
+   *[other] 所有预期均已满足。
+    }
 right-result = 结果与无故障时相同。
 run-failed = {$verdict ->
     [failed] 有预期未满足。
@@ -568,6 +572,7 @@ run-failed = {$verdict ->
    *[other] 运行未通过。
     }
 why = 原因
+why-not-known = 造成这个指标的机制不明。
 because = 原因：{$text}
 fix = 对策
 trade = 取舍
