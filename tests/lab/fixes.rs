@@ -148,22 +148,6 @@ fn the_fix_of_one_mode_is_not_called_useless_under_another() {
 }
 
 #[test]
-#[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_shorter_crash_loop_is_not_called_a_fix() {
-    let text = include_str!("../fixtures/answers/send-after-quiet-days.toml");
-    for expiration_ms in ["10000", "20000", "30000"] {
-        let report = investigated(&text.replace("20000", expiration_ms), 0);
-        assert!(report.metric("fatal-error") > 1, "the client is in a crash loop");
-
-        for remedy in &report.remedies {
-            if remedy.effect.damage == faultline_explain::Harm::FatalError {
-                assert_eq!(remedy.effect.after, 0, "{}", remedy.change);
-            }
-        }
-    }
-}
-
-#[test]
 fn a_budget_for_one_harm_goes_to_the_one_that_was_asked_about() {
     let text = "# One topic loses records, and the other has an outage.
         topic = [{ name = 'a', replicas = [[1]] }, { name = 'b', replicas = [[2]] }]

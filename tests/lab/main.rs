@@ -3,6 +3,7 @@
 
 mod budget;
 mod cost;
+mod drawn_answers;
 mod experiments;
 mod explanations;
 mod explore;

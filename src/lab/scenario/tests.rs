@@ -661,3 +661,32 @@ fn an_incomplete_admin_fault_is_reported() {
         assert_eq!(messages, [expected]);
     }
 }
+
+/// Takes each combination of an action and its keys that a shipped scenario has.
+#[test]
+fn a_fault_without_one_of_its_keys_is_an_error_or_stays_in_the_schedule() {
+    let mut shapes = std::collections::BTreeSet::new();
+    for file in find_files(&[PathBuf::from(SCENARIOS)]).unwrap() {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let document: toml_edit::DocumentMut = text.parse().unwrap();
+        let faults = document.get("fault").and_then(|item| item.as_array_of_tables());
+        let Some(faults) = faults else { continue };
+
+        for (index, fault) in faults.iter().enumerate() {
+            let keys: Vec<String> = fault.iter().map(|(key, _)| key.to_owned()).collect();
+            let is_new = shapes.insert((fault["do"].as_str().map(str::to_owned), keys.clone()));
+            if !is_new {
+                continue;
+            }
+
+            for key in keys {
+                let mut changed = document.clone();
+                changed["fault"][index].as_table_mut().unwrap().remove(&key);
+                let Ok(scenario) = parse("test", "", &changed.to_string()) else { continue };
+                let scheduled = scenario.variants[0].faults.len();
+                assert_eq!(scheduled, faults.len(), "{file:?}: fault {index} without `{key}`");
+            }
+        }
+    }
+    assert!(shapes.len() > 50, "{shapes:?}");
+}

@@ -180,7 +180,7 @@ const ANSWERS: &[Suite] = &[
         about: "no fix of any shipped scenario weakens a guarantee, and public reports get theirs",
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             fixes::"],
+             fixes:: drawn_answers::"],
     },
 ];
 

@@ -1,0 +1,481 @@
+//! Each test draws scenarios of a kind that once got a wrong answer. The truth follows from how the
+//! case was built, or from the events of its run.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use faultline_config::{ClientProfile, Trait};
+use faultline_experiment::{Budget, investigate};
+use faultline_judge::RunOutcome;
+use faultline_report::{Check, Harm, JudgedRun, Look, Mode, write_answer};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{Scenario, parse};
+use faultline_testkit::sweep;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+/// One broker is enough for these cases, and is the cheapest to simulate.
+const CLUSTER: &str = "[cluster]
+brokers = 1
+[cluster.config]
+'offsets.topic.replication.factor' = 1
+'offsets.topic.num.partitions' = 1
+'transaction.state.log.replication.factor' = 1
+'transaction.state.log.min.isr' = 1
+'transaction.state.log.num.partitions' = 1";
+
+const MEMBER: &str = "client(consumer-1)";
+
+/// The text of a scenario while it is drawn.
+struct Case {
+    number: u64,
+    rng: Xoshiro256PlusPlus,
+    text: String,
+}
+
+fn cases(short: u64, long: u64) -> impl Iterator<Item = Case> {
+    (0..sweep(short, long)).map(|number| Case {
+        number,
+        rng: Xoshiro256PlusPlus::seed_from_u64(number),
+        text: format!("# A case.\nseed = {}\n{CLUSTER}\n", number + 1),
+    })
+}
+
+impl Case {
+    fn draw(&mut self, range: Range<u64>) -> u64 {
+        self.rng.random_range(range)
+    }
+
+    fn choose<T: Copy>(&mut self, options: &[T]) -> T {
+        *options.choose(&mut self.rng).unwrap()
+    }
+
+    /// Successive cases take successive options, so that a small sample has all of them.
+    fn alternate<T: Copy>(&self, options: &[T]) -> T {
+        options[self.number as usize % options.len()]
+    }
+
+    /// Adds lines to the last table.
+    fn with(&mut self, lines: &str) -> &mut Case {
+        self.text += lines;
+        self.text += "\n";
+        self
+    }
+
+    fn setting(&mut self, key: &str, value: u64) -> &mut Case {
+        self.with(&format!("config.'{key}' = {value}"))
+    }
+
+    fn start(&mut self, second: u64) -> &mut Case {
+        self.with(&format!("start = '{second}s'"))
+    }
+
+    fn processing_ms(&mut self, ms: u64) -> &mut Case {
+        self.with(&format!("processing = '{ms}ms'"))
+    }
+
+    fn topic(&mut self, name: &str, partitions: u64) {
+        self.with(&format!("[[topic]]\nname = '{name}'\npartitions = {partitions}"));
+        self.with("replication-factor = 1");
+    }
+
+    fn producer(&mut self, topic: &str, records: u64) -> &mut Case {
+        self.with("[[workload]]\nkind = 'produce'\nacks = 'all'");
+        self.with(&format!("topic = '{topic}'\nrecords = {records}"))
+    }
+
+    /// The group has the name of its topic.
+    fn member(&mut self, topic: &str) -> &mut Case {
+        self.with(&format!("[[workload]]\nkind = 'consume'\ntopic = '{topic}'\ngroup = '{topic}'"))
+    }
+
+    /// The fault begins half a second late, which is between two sends at a rate of one.
+    fn fault(&mut self, action: &str, target: &str, seconds: Range<u64>) -> &mut Case {
+        let Range { start, end } = seconds;
+        self.with(&format!("[[fault]]\ndo = '{action}'\ntarget = '{target}'"));
+        self.with(&format!("at = '{start}.5s'\nfor = '{}s'", end - start))
+    }
+
+    fn expect(&mut self, selector: &str, expectations: &str) {
+        self.with(&format!("[expect]\n'{selector}' = {{ {expectations} }}"));
+    }
+}
+
+struct Played {
+    text: String,
+    scenario: Scenario,
+    outcome: RunOutcome,
+    run: JudgedRun,
+}
+
+fn play(text: &str) -> Played {
+    let scenario = parse("case", "", text).unwrap_or_else(|it| panic!("{}", it.render(false, 120)));
+    let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+    let run = JudgedRun::of(&scenario, 0, &outcome);
+    Played { text: text.to_owned(), scenario, outcome, run }
+}
+
+impl Played {
+    fn investigated(mut self) -> Played {
+        investigate(&self.scenario, 0, &self.text, &mut self.run, Budget::RUN);
+        self
+    }
+
+    fn why(&self) -> Option<Mode> {
+        self.run.first_story()?.mode
+    }
+
+    fn has_mode(&self, mode: Mode) -> bool {
+        self.run.modes.iter().any(|it| it.mode == Some(mode))
+    }
+
+    /// The answer on one line.
+    fn answer(&self) -> String {
+        let mut text = String::new();
+        write_answer(&mut text, std::slice::from_ref(&self.run), Look::plain(200));
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    #[track_caller]
+    fn assert(&self, holds: bool) {
+        assert!(holds, "{}\n{}", self.text, self.answer());
+    }
+}
+
+#[test]
+fn a_lag_has_the_why_of_a_pause_only_if_it_grew_in_that_pause() {
+    for mut case in cases(6, 90) {
+        let resumed = case.draw(30..40);
+        let burst = case.draw(100..200);
+        let is_in_pause = case.alternate(&[false, true]);
+        let sent_at = if is_in_pause { case.draw(8..25) } else { resumed + case.draw(10..20) };
+        let figure = case.alternate(&["lag", "lag", "committed-lag"]);
+
+        case.topic("t", 1);
+        case.producer("t", 10).with("rate = 1");
+        case.producer("t", burst).start(sent_at);
+        case.member("t").with("commit = 'after'").processing_ms(20);
+        case.fault("pause", MEMBER, 3..resumed);
+        case.expect("*", &format!("{figure} = '< 50'"));
+
+        let played = play(&case.text);
+        played.assert(played.has_mode(Mode::ClientPaused));
+        played.assert((played.why() == Some(Mode::ClientPaused)) == is_in_pause);
+        played.assert(played.why().is_some() || played.answer().contains("is not known"));
+    }
+}
+
+#[test]
+fn the_backlog_of_one_topic_does_not_have_the_why_of_another() {
+    for mut case in cases(2, 40) {
+        let resumed = case.draw(30..40);
+        let records = case.draw(20..40);
+
+        case.topic("paused", 1);
+        case.topic("slow", 1);
+        case.producer("paused", 50).with("rate = 2");
+        case.producer("slow", records);
+        case.member("paused");
+        case.member("slow").processing_ms(300);
+        case.fault("pause", MEMBER, 3..resumed);
+        case.expect("topic=slow", case.alternate(&["lag = '< 5'", "processing-delay = '< 2s'"]));
+
+        let played = play(&case.text);
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(played.has_mode(Mode::ClientPaused));
+        played.assert(matches!(played.why(), None | Some(Mode::ConsumerBacklog)));
+    }
+}
+
+#[test]
+fn a_long_rebalance_does_not_have_the_why_of_another_wait() {
+    for mut case in cases(4, 60) {
+        let partitions = case.draw(2..5);
+        let records = case.draw(1..4);
+        let job_ms = case.draw(30_000..50_000);
+        let joined = case.draw(2..8);
+        let poll_interval_ms = case.alternate(&[25_000, 300_000]);
+
+        // The second member has to wait for the job of the first.
+        case.topic("t", partitions);
+        case.producer("t", records);
+        case.member("t").with("commit = 'before'").processing_ms(job_ms);
+        case.setting("max.poll.interval.ms", poll_interval_ms);
+        case.member("t").start(joined);
+        case.expect("*", "rebalancing = '< 5s'");
+
+        let played = play(&case.text);
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(played.run.metric("late") > 0);
+        played.assert(matches!(played.why(), None | Some(Mode::Rebalance)));
+    }
+}
+
+#[test]
+fn an_eviction_claims_a_missed_commit_only_if_one_was_missed() {
+    for mut case in cases(3, 40) {
+        let poll_interval_ms = case.draw(10_000..20_000);
+        let job_ms = case.draw(25_000..40_000);
+        let protocol = case.alternate(&["classic", "consumer"]);
+
+        case.topic("t", 1);
+        case.producer("t", 1);
+        case.member("t").with("commit = 'before'").processing_ms(job_ms);
+        case.setting("max.poll.interval.ms", poll_interval_ms);
+        case.with(&format!("config.'group.protocol' = '{protocol}'"));
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::EvictedWhileProcessing));
+        played.assert(played.run.measured("failed-commits") == Some(0));
+        for sentence in played.answer().split(". ") {
+            played.assert(!sentence.contains("commit") || sentence.contains("if any"));
+        }
+    }
+}
+
+#[test]
+fn a_member_that_has_returned_from_a_crash_is_not_treated_as_dead() {
+    for mut case in cases(2, 40) {
+        let crashed = case.draw(2..6);
+        let silent = case.draw(30..40);
+        let silence = case.alternate(&["pause", "isolate"]);
+
+        // The member is idle at its crash, and in the middle of a record when it falls silent.
+        case.topic("t", 1);
+        case.producer("t", 1);
+        case.producer("t", 20).with("rate = 1").start(silent - 2);
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        case.setting("session.timeout.ms", 6_000);
+        case.fault("crash", MEMBER, crashed..crashed + 1);
+        case.fault(silence, MEMBER, silent..silent + 12);
+        case.expect("*", "reprocessed = 0");
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::SessionExpired));
+    }
+}
+
+#[test]
+fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
+    for mut case in cases(4, 40) {
+        let cut = case.draw(65..75);
+        let healed = cut + case.draw(30..40);
+
+        // Only the pause outlasts the session of 45 s.
+        case.topic("t", 1);
+        case.producer("t", 60).with("rate = 1").start(60);
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        case.fault("pause", MEMBER, 1..50);
+        case.fault("isolate", MEMBER, cut..healed);
+
+        let played = play(&case.text);
+        played.assert(played.run.figures.total(Harm::CommitOutage).amount > 0);
+        played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::SessionExpired)) == 0);
+    }
+}
+
+/// The coordinator expires the unused transactional id of a member. That member then dies at its
+/// next record, and only afterwards does its group wait for it.
+fn crash_loop(mut case: Case) -> Played {
+    let expiration = case.draw(10..30);
+    let woken = expiration + case.draw(20..35);
+    let records = case.draw(2..5);
+
+    case.with(&format!("'transactional.id.expiration.ms' = {}", expiration * 1_000));
+    case.with("'transaction.remove.expired.transaction.cleanup.interval.ms' = 5000");
+    case.topic("t", 1);
+    case.topic("results", 1);
+    case.producer("t", records).with("rate = 2");
+    case.producer("t", records).with("rate = 2").start(woken);
+    case.member("t").with("commit = 'transaction'\noutput = 'results'");
+    case.expect("*", "fatal-error = 0");
+
+    let played = play(&case.text).investigated();
+    played.assert(played.run.metric("fatal-error") > 1);
+    played
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn no_mode_follows_from_a_later_one() {
+    for played in cases(2, 12).map(crash_loop) {
+        played.assert(played.why() == Some(Mode::TransactionalIdUnknown));
+        played.assert(played.has_mode(Mode::DeadMember));
+
+        let experiments = played.run.experiments.iter();
+        let mut of_first = experiments.filter(|it| it.mode == Some(Mode::TransactionalIdUnknown));
+        played.assert(of_first.all(|it| it.follows_from.is_none()));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_shorter_crash_loop_is_not_called_a_fix() {
+    let mut shorter_loops = 0;
+    for played in cases(2, 12).map(crash_loop) {
+        let experiment = &played.run.experiments[0];
+        played.assert(experiment.damage == Harm::FatalError && experiment.is_testable);
+        for remedy in played.run.remedies_of(experiment) {
+            played.assert(play(&remedy.scenario).run.metric("fatal-error") == 0);
+        }
+
+        // The search tries this change, with which the run ends sooner.
+        let patient = "config.'max.poll.interval.ms' = 1800000\n[expect]";
+        let left = play(&played.text.replace("[expect]", patient)).run.metric("fatal-error");
+        if (1..=played.run.metric("fatal-error") / 2).contains(&left) {
+            shorter_loops += 1;
+        }
+    }
+    assert!(shorter_loops > 0, "no case has a change that only halves the deaths");
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_fix_does_not_depend_on_the_place_of_the_failing_record_in_its_poll() {
+    for mut case in cases(2, 12) {
+        let failing = 10 * case.draw(3..7);
+        let following = case.alternate(&[0, 15]);
+        let named = format!("record = {failing}");
+
+        // The failing record is the first of its poll, and may be the last of the log.
+        case.topic("t", 1);
+        case.producer("t", failing + 1 + following).with("start = 'past'");
+        case.member("t").processing_ms(110).start(0);
+        case.setting("max.poll.records", 10).setting("auto.commit.interval.ms", 30_000);
+        case.with("config.'auto.offset.reset' = 'earliest'");
+        case.fault("processing-fails", "group(t)", 0..20).with(&named);
+        case.expect("*", "reprocessed = 0");
+
+        let played = play(&case.text).investigated();
+        let mut cures = played.run.remedies.clone();
+        cures.retain(|it| it.effect.damage == Harm::Reprocessed && it.effect.after == 0);
+        played.assert(!cures.is_empty());
+        for cure in cures {
+            let other = format!("record = {}", failing - case.draw(2..10));
+            let moved = play(&cure.scenario.replace(&named, &other));
+            moved.assert(moved.run.metric("reprocessed") == 0);
+        }
+    }
+}
+
+#[test]
+fn a_met_expectation_is_named_before_harm_that_it_is_not_about() {
+    for mut case in cases(4, 40) {
+        let restarted = case.draw(6..15);
+        let is_asked = case.alternate(&[false, true]);
+        let other = case.choose(&["lost", "duplicated", "reordered", "failed", "fatal-error"]);
+        let outage = if is_asked { ", write-outage = '> 1s'" } else { "" };
+
+        case.topic("t", 1);
+        case.producer("t", 10).with("rate = 1");
+        case.fault("controlled-shutdown", "broker(1)", 2..restarted);
+        case.expect("*", &format!("{other} = 0{outage}"));
+
+        let played = play(&case.text);
+        let met = format!("The expectation {other} = 0 is met. Producers");
+        played.assert(played.answer().starts_with(if is_asked { "Producers" } else { &met }));
+    }
+}
+
+#[test]
+fn keys_are_not_said_to_stay_if_one_has_moved() {
+    let clients = Vec::from_iter(ClientProfile::all().iter().map(|it| it.name));
+    let mut results = BTreeSet::new();
+    for mut case in cases(12, 200) {
+        let partitions = case.draw(2..7);
+        case.topic("t", partitions);
+        for start in 0..case.draw(1..4) {
+            let client = case.choose(&clients);
+            case.producer("t", 4).start(start * 4).with(&format!("keys = 1\nclient = '{client}'"));
+        }
+        if case.alternate(&[false, false, true]) {
+            case.with("[[fault]]\nat = '0s'\ndo = 'create-partitions'\ntarget = 't'\ncount = 7");
+        }
+        case.expect("*", "key-moved = 0");
+
+        // All records have the same key.
+        let played = play(&case.text);
+        let used = BTreeSet::from_iter(played.outcome.timeline.records().map(|it| it.partition));
+        if played.run.conclusion.expectations[0].check == Check::Met {
+            played.assert(used.len() == 1);
+            results.insert("met");
+        } else if used.len() > 1 {
+            results.insert("moved");
+        }
+    }
+    assert_eq!(results, BTreeSet::from(["met", "moved"]));
+}
+
+#[test]
+fn no_expectation_is_met_by_a_figure_whose_clients_are_missing() {
+    const OF_GROUPS: [&str; 6] = ["skipped", "reprocessed", "lag", "stall", "late", "rebalancing"];
+    const OF_ACKS: [&str; 3] = ["latency", "write-outage", "longest-write-outage"];
+
+    for mut case in cases(6, 60) {
+        let has_acks = case.alternate(&[false, true]);
+        let has_group = case.alternate(&[false, false, true]);
+        let records = case.draw(1..20);
+        let of_groups = case.choose(&OF_GROUPS);
+        let of_acks = case.choose(&OF_ACKS);
+
+        case.topic("t", 1);
+        case.producer("t", records);
+        if !has_acks {
+            case.text = case.text.replace("acks = 'all'", "acks = '0'");
+        }
+        if has_group {
+            case.member("t");
+        }
+        case.expect("*", &format!("{of_groups} = 0, {of_acks} = 0"));
+
+        let played = play(&case.text);
+        for expected in &played.run.conclusion.expectations {
+            let is_measured = if expected.metric == of_groups { has_group } else { has_acks };
+            played.assert(expected.is_checked() == is_measured);
+        }
+    }
+}
+
+/// The setting that limits the wait of a send while no broker responds, by `docs/clients.md`.
+fn limit_in_outage(client: &ClientProfile) -> &'static str {
+    if client.is(Trait::ExpiresWithRequest) {
+        "request.timeout.ms"
+    } else if client.is(Trait::Queues) {
+        "delivery.timeout.ms"
+    } else {
+        "max.block.ms"
+    }
+}
+
+#[test]
+fn the_sends_of_every_client_expire_in_an_outage_as_configured() {
+    const DEFAULT_LIMIT: u64 = 60;
+
+    let clients = Vec::from_iter(ClientProfile::all());
+    for mut case in cases(clients.len() as u64, 150) {
+        let client = case.alternate(&clients);
+        let key = limit_in_outage(client);
+        let limit = if client.has(key) { case.draw(25..40) } else { DEFAULT_LIMIT };
+        let overdue = case.draw(5..20);
+
+        case.topic("t", 1);
+        case.producer("t", limit + overdue + 10).with("rate = 1");
+        case.with(&format!("client = '{}'", client.name));
+        if client.has(key) {
+            case.setting(key, limit * 1_000);
+        }
+        let calm = case.text.clone();
+
+        case.fault("controlled-shutdown", "broker(1)", 3..3 + limit + overdue);
+        let long = play(&case.text);
+        long.assert(long.run.metric("failed") >= overdue);
+
+        case.text = calm;
+        case.fault("controlled-shutdown", "broker(1)", 3..5);
+        let short = play(&case.text);
+        // The one record that lingers when the broker stops can use up its retries.
+        let may_fail = u64::from(client.producer().linger.as_millis() > 500);
+        short.assert(short.run.metric("failed") <= may_fail);
+    }
+}
