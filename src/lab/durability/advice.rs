@@ -216,8 +216,8 @@ impl Durability<'_> {
         words.language.paragraph([self.describe_load(words), words.plain(scope)])
     }
 
-    /// The advice for the terminal. A user's own situation is told in full, and the usual ones
-    /// briefly.
+    /// The advice for the terminal. It describes a user's own situation in full, and the usual
+    /// ones briefly.
     pub fn advice_as_text(&self, look: Look) -> String {
         let words = Words { language: look.language };
         let mut text = String::new();

@@ -26,7 +26,7 @@ pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, NonZeroUsize::get)
 }
 
-/// Locks state that threads share. Poisoning is ignored, because whoever waits for the threads
+/// Locks state that threads share. Poisoning is ignored, because the caller that joins the threads
 /// reports the panic.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

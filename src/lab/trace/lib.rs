@@ -74,7 +74,7 @@ pub enum Because {
     Event(u32),
 }
 
-/// What has happened in a [`TraceEvent`].
+/// The content of a [`TraceEvent`].
 #[derive(Clone, Debug, Hash, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TraceKind {

@@ -349,7 +349,7 @@ impl Injector for ServerInjector<'_> {
         machines.to_vec()
     }
 
-    fn mend_disks(&mut self, index: usize, _: &DiskAction, _: &[String]) {
+    fn repair_disks(&mut self, index: usize, _: &DiskAction, _: &[String]) {
         for (machine, id) in self.schedule.entries[index].disk_faults.drain(..) {
             self.cluster.disk(&machine).expect("the fault began on this machine").end(id.0);
         }
@@ -443,8 +443,8 @@ impl Machines for ServerInjector<'_> {
         self.cluster.network.faults(|faults| faults.links.cut(link));
     }
 
-    fn mend(&mut self, link: &Link) {
-        self.cluster.network.faults(|faults| faults.links.mend(link));
+    fn reconnect(&mut self, link: &Link) {
+        self.cluster.network.faults(|faults| faults.links.reconnect(link));
     }
 
     fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>) {

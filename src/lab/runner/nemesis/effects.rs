@@ -156,9 +156,9 @@ impl Machines for Nemesis {
         }
     }
 
-    fn mend(&mut self, link: &Link) {
+    fn reconnect(&mut self, link: &Link) {
         self.release(|place, fault| place == place_of(link) && Some(fault) == self.schedule.acting);
-        let has_opened = self.links.mend(link);
+        let has_opened = self.links.reconnect(link);
         if has_opened {
             self.cluster.testbed.unblock(&link.0, &link.1);
         }

@@ -24,7 +24,7 @@ impl LinkFaults {
 
     /// Undoes one cut. Returns whether that has opened the link, which is false if the link was
     /// healed earlier.
-    pub fn mend(&mut self, link: &Link) -> bool {
+    pub fn reconnect(&mut self, link: &Link) -> bool {
         let Some(count) = self.cuts.get_mut(link) else { return false };
         *count -= 1;
         if *count > 0 {

@@ -381,7 +381,7 @@ impl Injector for Nemesis {
         self.apply_disk_action(index, what, on, machines)
     }
 
-    fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
+    fn repair_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
         self.note_disk_hits();
         for (machine, fault) in std::mem::take(&mut self.schedule.entries[index].disk_faults) {
             self.cluster.testbed.end_disk_fault(&machine, fault);

@@ -135,7 +135,7 @@ pub trait Injector: Machines + ClusterView + Sized {
         on: &DiskScope,
         machines: &[String],
     ) -> Vec<String>;
-    fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]);
+    fn repair_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]);
     fn administer(&mut self, index: usize, action: &AdminAction);
     fn on_start(&mut self, index: usize, now: Time, places: &[String]);
     fn on_end(&mut self, index: usize, now: Time);
@@ -295,7 +295,7 @@ fn end(injector: &mut impl Injector, index: usize, now: Time) {
     if let Action::Disk { what, on: _ } = &entry.fault.action {
         let what = what.clone();
         let machines = entry.resolved.clone();
-        injector.mend_disks(index, &what, &machines);
+        injector.repair_disks(index, &what, &machines);
     } else if entry.next_switch.is_none_or(|switch| switch.is_on) {
         set_active(injector, index, false);
     }

@@ -185,6 +185,7 @@ impl ProgramRecorder {
                 self.stage_offsets(at, &request.body().ok()?);
                 None
             }
+
             ApiKey::JoinGroup => {
                 self.note_once(at, CommandEvent::AskedToJoin);
                 Some(InFlight::JoinGroup)
@@ -198,6 +199,7 @@ impl ProgramRecorder {
                 }
                 None
             }
+
             ApiKey::ShareGroupHeartbeat => {
                 self.note_once(at, CommandEvent::AskedToShare);
                 None
@@ -214,17 +216,9 @@ impl ProgramRecorder {
                 self.note_accepted(at, asked.topics);
                 None
             }
+
             ApiKey::DeleteRecords => {
-                for topic in request.body::<DeleteRecordsRequest>().ok()?.topics {
-                    for asked in &topic.partitions {
-                        let partition =
-                            TopicPartition::new(&topic.name, asked.partition_index).name;
-                        self.note(
-                            at,
-                            CommandEvent::AskedToDelete { partition, offset: asked.offset },
-                        );
-                    }
-                }
+                self.note_deletions(at, &request.body().ok()?);
                 None
             }
             ApiKey::Metadata => {
@@ -236,6 +230,15 @@ impl ProgramRecorder {
                 Some(InFlight::Metadata)
             }
             _ => None,
+        }
+    }
+
+    fn note_deletions(&mut self, at: Time, request: &DeleteRecordsRequest) {
+        for topic in &request.topics {
+            for asked in &topic.partitions {
+                let partition = TopicPartition::new(&topic.name, asked.partition_index).name;
+                self.note(at, CommandEvent::AskedToDelete { partition, offset: asked.offset });
+            }
         }
     }
 

@@ -504,7 +504,7 @@ impl Process for ProduceProcess {
     }
 }
 
-/// What remains to be done after the producer's delivery reports are recorded.
+/// The work that remains after the producer's delivery reports are recorded.
 #[derive(Default)]
 struct Deliveries {
     to_resend: Vec<Sent>,

@@ -92,7 +92,7 @@ pub trait Machines {
     fn thaw_clock(&mut self, machine: &str);
     /// Cuts a link. It stays cut until it has been healed as often as it was cut.
     fn cut(&mut self, link: &Link);
-    fn mend(&mut self, link: &Link);
+    fn reconnect(&mut self, link: &Link);
     /// Sets or removes the conditions that a fault adds to its links.
     fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>);
     /// Applies a rule to messages until [`Machines::stop_aiming`]. `rule` makes it for the present

@@ -356,7 +356,7 @@ impl NetworkAction {
             | NetworkAction::Partition { .. }
             | NetworkAction::Flap { .. } => {
                 for link in strike.links {
-                    cluster.mend(link);
+                    cluster.reconnect(link);
                 }
             }
             NetworkAction::Delay { .. }

@@ -26,6 +26,7 @@ impl fmt::Display for Evidence {
                 writer.map_or(Ok(()), |writer| write!(f, "; operation {writer} sent it"))
             }
             Evidence::InconsistentOffsets(found) => inconsistent_offsets(found, f),
+
             Evidence::AbortedRead(AbortedRead { key, value, offset, writer, reader }) => {
                 let value = with_offset(value, *offset);
                 write!(
@@ -48,9 +49,11 @@ impl fmt::Display for Evidence {
                     with_offset(value, *offset)
                 )
             }
+
             Evidence::Jump(found) => jump(found, f),
             Evidence::Cycle(found) => cycle(found, f),
             Evidence::CommittedTooFar(found) => committed_too_far(found, f),
+
             Evidence::LostLatest(LostLatest { key, record_key, value, offset, writer }) => {
                 let value = with_offset(value, Some(*offset));
                 write!(

@@ -1,4 +1,4 @@
-//! What happens to transactions when a log loses a marker, or a record of their coordinator.
+//! Follows transactions when a log loses a marker, or a record of their coordinator.
 //!
 //! Such a loss can leave a transaction open, or give it the wrong outcome. This file limits that
 //! excuse to the producers, the offsets and the period that the loss can have affected.
