@@ -44,7 +44,7 @@ pub(super) struct Storing {
     start: Offset,
 }
 
-/// What has happened to the locks that [`Shares::observe_locks`] reports.
+/// The change to the locks that [`Shares::observe_locks`] reports.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LockChange {
     Acquired,

@@ -214,7 +214,7 @@ impl Producer {
                 }
                 assert!(
                     limit > 1,
-                    "with max.in.flight=1 a partition has one batch in flight, whoever leads it"
+                    "with max.in.flight=1 a partition has one batch in flight, under any leader"
                 );
                 // The producer may forget its batches after UNKNOWN_PRODUCER_ID.
                 if let Sent::Pending(other) = &other.batch

@@ -460,8 +460,8 @@ pub(super) fn static_member<'a>(
     Ok(member)
 }
 
-/// Checks a heartbeat's member epoch (`throwIfConsumerGroupMemberEpochIsInvalid`). Besides the
-/// current epoch, two others are accepted:
+/// Checks a heartbeat's member epoch (`throwIfConsumerGroupMemberEpochIsInvalid`). It accepts
+/// the current epoch, and two others:
 ///
 /// - The previous epoch, because the member may have missed the response with the new one. It must
 ///   own only partitions that are assigned to it.

@@ -28,7 +28,7 @@ const COMPLETION_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(super) type Outcome = runtime::Outcome<Shard>;
 
-/// The inputs of one step besides its request.
+/// The inputs of one step other than its request.
 #[derive(Clone, Copy)]
 pub struct Moment<'a> {
     pub now: Time,

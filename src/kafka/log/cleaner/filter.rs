@@ -152,7 +152,7 @@ impl Filter {
         header.delete_horizon_ms().is_none_or(|horizon_ms| self.wall_clock_ms < horizon_ms)
     }
 
-    /// What remains of a batch that has lost all its records.
+    /// The remainder of a batch that has lost all its records.
     fn emptied(&self, header: &Header) -> Option<Bytes> {
         if self.is_needed_empty(header) { Some(record::empty(header)) } else { None }
     }

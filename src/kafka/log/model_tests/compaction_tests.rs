@@ -218,7 +218,7 @@ impl Run {
             .iter()
             .map(|held| &held.info)
             .take_while(|info| info.base_offset < cleaned.rewritten.to));
-        assert!(rewritten, "the observer is told what is there now");
+        assert!(rewritten, "the observer receives the new content");
         self.model.batches = after;
         self.check_reads();
     }

@@ -62,7 +62,7 @@ fn the_last_five_batches_of_each_producer_are_known() {
         assert_eq!(retry(3, 6, 1).map(|batch| batch.last_offset), Some(Offset(7)));
         assert_eq!((retry(3, 2, 1), retry(4, 6, 1), retry(3, 6, 0)), (None, None, None));
         append(&mut log, 42, 4, 0, 1);
-        assert_eq!(sequences(&log, 42), [(0, 0, 16)], "a new epoch begins anew");
+        assert_eq!(sequences(&log, 42), [(0, 0, 16)], "a new epoch begins again");
     });
 }
 
