@@ -1,14 +1,14 @@
 //! Makes scenarios without a file. Each part writes the keys of its table in a scenario file.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::time::Duration;
 
 use faultline_scenario::format_duration;
 
-use crate::{Error, Fault, Scenario};
+use crate::{Cluster, Error, Fault, Scenario, Tolerate};
 
 /// The keys of one table, and those of its `config`. The last value of a key counts.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Keys(Vec<(String, String)>);
 
 impl Keys {
@@ -22,18 +22,23 @@ impl Keys {
         self.with(key, format_args!("{value:?}"))
     }
 
-    pub(crate) fn time(self, key: &str, value: Duration) -> Keys {
+    fn time(self, key: &str, value: Duration) -> Keys {
         self.text(key, &format_duration(value))
     }
 
-    fn config(self, key: &str, value: impl Display) -> Keys {
+    pub(crate) fn config(self, key: &str, value: impl Display) -> Keys {
         self.text(&format!("config.{key:?}"), &value.to_string())
     }
 
-    fn table(&self, name: &str) -> String {
-        self.0
-            .iter()
-            .fold(format!("[[{name}]]"), |text, (key, value)| format!("{text}\n{key} = {value}"))
+    fn lines(&self) -> Vec<String> {
+        self.0.iter().map(|(key, value)| format!("{key} = {value}")).collect()
+    }
+}
+
+/// One line, because proptest prints the parts of a failing input.
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.lines().join(", "))
     }
 }
 
@@ -178,32 +183,61 @@ impl Consumer {
     }
 }
 
-/// Makes a scenario without a file. The cluster has three brokers and Kafka's defaults. Clients are
-/// named in their order: `producer-1`, `consumer-1` and so on.
+/// The clients of a scenario, as [`loads`](crate::loads) draws them.
+#[derive(Clone, Debug)]
+pub struct Load {
+    /// The producers, in the order of their names.
+    pub producers: Vec<Producer>,
+    /// The members of consumer groups.
+    pub consumers: Vec<Consumer>,
+}
+
+/// Makes a scenario without a file. Without [`Builder::cluster`], it has three brokers and Kafka's
+/// defaults. Clients are named in their order: `producer-1`, `consumer-1` and so on.
 #[derive(Clone, Debug)]
 #[must_use]
-pub struct Builder(String);
+pub struct Builder {
+    text: String,
+    has_drawn_faults: bool,
+}
 
 impl Builder {
     /// Begins a scenario in which clients run and faults happen for this much simulated time.
     pub fn new(duration: Duration) -> Builder {
         let duration = format_duration(duration);
-        Builder(format!("# No bug shows under these faults.\nduration = {duration:?}\n"))
+        let text = format!("# No bug shows under these faults.\nduration = {duration:?}\n");
+        Builder { text, has_drawn_faults: false }
+    }
+
+    /// Sets the servers. Call it at most once.
+    pub fn cluster(self, cluster: Cluster) -> Builder {
+        self.table("[cluster]", &cluster.keys)
+    }
+
+    /// Limits the faults to those that must be survived. Call it at most once.
+    pub fn tolerate(self, tolerate: Tolerate) -> Builder {
+        self.table("[tolerate]", &tolerate.0)
     }
 
     /// Adds a topic.
     pub fn topic(self, topic: Topic) -> Builder {
-        self.toml(&topic.0.table("topic"))
+        self.table("[[topic]]", &topic.0)
     }
 
     /// Adds a producer.
     pub fn producer(self, producer: Producer) -> Builder {
-        self.toml(&producer.0.table("workload"))
+        self.table("[[workload]]", &producer.0)
     }
 
     /// Adds the members of a consumer group.
     pub fn consumer(self, consumer: Consumer) -> Builder {
-        self.toml(&consumer.0.table("workload"))
+        self.table("[[workload]]", &consumer.0)
+    }
+
+    /// Adds all clients of a load.
+    pub fn load(self, load: Load) -> Builder {
+        let with_producers = load.producers.into_iter().fold(self, Builder::producer);
+        load.consumers.into_iter().fold(with_producers, Builder::consumer)
     }
 
     /// Adds the machine of a program that works on this topic.
@@ -211,18 +245,24 @@ impl Builder {
     #[cfg(madsim)]
     pub fn application(self, program: &str, topic: &str) -> Builder {
         let keys = Keys::default().text("kind", "application").text("program", program);
-        self.toml(&keys.text("topic", topic).table("workload"))
+        self.table("[[workload]]", &keys.text("topic", topic))
     }
 
     /// Adds a fault.
-    pub fn fault(self, fault: Fault) -> Builder {
-        self.toml(&fault.0.table("fault"))
+    pub fn fault(mut self, fault: Fault) -> Builder {
+        self.has_drawn_faults |= fault.is_drawn;
+        self.table("[[fault]]", &fault.keys)
+    }
+
+    /// Adds several faults.
+    pub fn faults(self, faults: impl IntoIterator<Item = Fault>) -> Builder {
+        faults.into_iter().fold(self, Builder::fault)
     }
 
     /// Appends any lines of a scenario file. Keys without a table header belong to the item that
     /// was added last.
     pub fn toml(self, lines: &str) -> Builder {
-        Builder(self.0 + lines + "\n")
+        Builder { text: self.text + lines + "\n", ..self }
     }
 
     /// Checks the scenario.
@@ -230,6 +270,10 @@ impl Builder {
     /// # Errors
     /// As [`Scenario::parse`].
     pub fn build(self) -> Result<Scenario, Error> {
-        Scenario::parse(&self.0)
+        Ok(Scenario { is_drawn: self.has_drawn_faults, ..Scenario::parse(&self.text)? })
+    }
+
+    fn table(self, header: &str, keys: &Keys) -> Builder {
+        self.toml(header).toml(&keys.lines().join("\n"))
     }
 }

@@ -1,5 +1,6 @@
 //! The usual faults and their targets as types, so that the compiler finds a misspelt one.
 
+use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,9 +10,13 @@ use crate::builder::Keys;
 
 /// What happens to some machines. It begins with the workloads and lasts to their end, unless you
 /// say otherwise. [`Builder::toml`](crate::Builder::toml) adds any other fault.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[must_use]
-pub struct Fault(pub(crate) Keys);
+pub struct Fault {
+    pub(crate) keys: Keys,
+    /// A strategy drew it, so a run does not fail if it never takes effect.
+    pub(crate) is_drawn: bool,
+}
 
 /// The machines that a fault hits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,11 +36,15 @@ pub enum Target<'a> {
 
 impl Fault {
     fn new(action: &str) -> Fault {
-        Fault(Keys::default().text("do", action)).at(Duration::ZERO)
+        Fault { keys: Keys::default().text("do", action), is_drawn: false }.at(Duration::ZERO)
     }
 
     fn of(action: &str, target: Target<'_>) -> Fault {
-        Fault(Fault::new(action).0.text("target", &target.text()))
+        Fault::new(action).text("target", &target.text())
+    }
+
+    fn text(self, key: &str, value: &str) -> Fault {
+        Fault { keys: self.keys.text(key, value), ..self }
     }
 
     /// The process is killed, and the page cache survives.
@@ -66,28 +75,35 @@ impl Fault {
     /// A network partition between two sides. Both still reach all other machines.
     pub fn partition(one: Target<'_>, other: Target<'_>) -> Fault {
         let groups = format!("[[{:?}], [{:?}]]", one.text(), other.text());
-        Fault(Fault::new("partition").0.with("groups", groups))
+        let fault = Fault::new("partition");
+        Fault { keys: fault.keys.with("groups", groups), ..fault }
     }
 
     /// The packets from one side to the other take longer.
     pub fn delay(from: Target<'_>, to: Target<'_>, by: Duration) -> Fault {
-        let keys = Fault::new("delay").0.text("from", &from.text()).text("to", &to.text());
-        Fault(keys.time("by", by))
+        let fault = Fault::new("delay").text("from", &from.text()).text("to", &to.text());
+        fault.text("by", &format_duration(by))
     }
 
     /// Sets its start, since the workloads began.
     pub fn at(self, start: Duration) -> Fault {
-        Fault(self.0.time("at", start))
+        self.text("at", &format_duration(start))
     }
 
     /// Lets the seed draw its start from a range.
     pub fn within(self, Range { start, end }: Range<Duration>) -> Fault {
-        Fault(self.0.text("at", &format!("{}..{}", format_duration(start), format_duration(end))))
+        self.text("at", &format!("{}..{}", format_duration(start), format_duration(end)))
     }
 
     /// Ends it after this time. A machine that has stopped then starts again.
     pub fn lasting(self, time: Duration) -> Fault {
-        Fault(self.0.time("for", time))
+        self.text("for", &format_duration(time))
+    }
+}
+
+impl fmt::Debug for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Fault({:?})", self.keys)
     }
 }
 

@@ -26,7 +26,7 @@
 //! ```
 //!
 //! - [`schedules`] and [`scenarios`] are strategies for proptest, which draw faults and shrink
-//!   those that fail.
+//!   those that fail. [`clusters`], [`loads`] and [`faults`] draw the parts of your own strategy.
 //! - [`Server`] serves real Kafka clients in a test, on real sockets.
 //! - In a build with `--cfg madsim`, `Test` runs your own async code inside the simulation, on
 //!   madsim.
@@ -37,23 +37,30 @@
 #![warn(missing_docs)]
 
 mod builder;
+mod cluster;
 mod fault;
+mod parts;
 #[cfg(madsim)]
 mod programs;
 mod run;
+mod saved;
 mod scenario;
 mod server;
 mod strategy;
 
-pub use builder::{Acks, Builder, Commit, Consumer, Producer, Topic};
+pub use builder::{Acks, Builder, Commit, Consumer, Load, Producer, Topic};
+pub use cluster::{Cluster, Tolerate};
 pub use fault::{Fault, Target};
 pub use faultline_report::Figure;
+pub use faultline_scenario::FaultKind;
+pub use parts::{clusters, faults, loads};
 #[cfg(madsim)]
 pub use programs::{Record, Test};
 pub use run::Run;
+pub use saved::saved;
 pub use scenario::{Error, Scenario};
 pub use server::{Server, ServerOptions};
-pub use strategy::{Profile, scenarios, schedules};
+pub use strategy::{Profile, scenarios, schedules, schedules_for};
 
 /// The examples of the guide run as tests.
 #[cfg(doctest)]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use faultline_fuzz::shrink::{fewest_faults, unexpected_in};
@@ -17,6 +16,7 @@ pub use faultline_trace::outcome::Content as Record;
 use faultline_trace::outcome::Contents;
 
 use crate::Run;
+use crate::saved::target_dir;
 
 /// The variable that chooses one seed. A failing test prints it.
 const SEED: &str = "FAULTLINE_SEED";
@@ -204,11 +204,4 @@ impl Test {
         text.extend(lines.filter(|line| !line.contains("faultline run ")));
         text
     }
-}
-
-/// The directory for shrunk scenarios.
-fn target_dir() -> PathBuf {
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    target.join("faultline")
 }

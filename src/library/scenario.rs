@@ -6,7 +6,7 @@ use std::path::Path;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::ScenarioError;
 
-use crate::Run;
+use crate::{Run, saved};
 
 /// A scenario that cannot be read, a variant or metric that does not exist, or a server that does
 /// not start.
@@ -41,8 +41,8 @@ impl std::error::Error for Error {}
 /// A scenario has one *variant* for each point of its matrix. `acks` is an axis of the matrix
 /// unless the producers set it.
 ///
-/// `Display` and `Debug` print it as a scenario file. So you can save the input of a failing
-/// property test, and give it to `faultline run`.
+/// `Display` and `Debug` print it as a scenario file. If it was [saved](crate::saved()) as the
+/// failure of a property, `Debug` also names that file.
 #[derive(Clone)]
 pub struct Scenario {
     pub(crate) inner: faultline_scenario::Scenario,
@@ -160,6 +160,10 @@ impl fmt::Display for Scenario {
 
 impl fmt::Debug for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\n{self}")
+        write!(f, "\n{self}")?;
+        if let Some(file) = saved::find(self) {
+            writeln!(f, "\n# Reproduce: faultline run {}", file.display())?;
+        }
+        Ok(())
     }
 }

@@ -1,10 +1,11 @@
-//! Strategies for proptest.
+//! Strategies that draw whole scenarios for proptest, and shrink them with the fuzzer's shrinker.
 
-use faultline_fuzz::generate;
-use faultline_fuzz::shrink::FewestFaults;
-use proptest::strategy::{BoxedStrategy, Strategy};
+use faultline_fuzz::shrink::{Scenarios, Schedules};
+use faultline_fuzz::single;
+use proptest::prelude::*;
+use proptest::sample::Index;
 
-use crate::Scenario;
+use crate::{Scenario, saved};
 
 /// The kinds of fault that a strategy draws, as in `faultline fuzz --profile`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,22 +41,42 @@ impl Profile {
 /// own faults are replaced. If it has several variants, one of them is drawn too.
 /// If it has `[tolerate]`, every run stays within that, also while a failure shrinks.
 ///
-/// A failing schedule shrinks until the test passes without any single one of its faults.
+/// A failing schedule shrinks until the test passes without any single one of its faults. These
+/// also become milder, with rounder times. The result is [saved](saved()) as a file.
 /// `docs/library.md` has an example.
 ///
 /// # Panics
 /// When a value is drawn, if the scenario has no topic.
 pub fn schedules(scenario: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
-    shrinking(generate::schedules(&scenario.inner, profile.of_fuzzer()))
+    schedules_for(Just(scenario.clone()), profile)
+}
+
+/// Like [`schedules`], for each scenario that `setups` draws.
+///
+/// The faults shrink first. Then `setups` shrinks the rest under these faults, so the result is
+/// still one of its values. With `prop_flat_map`, each smaller setup would get new faults instead.
+pub fn schedules_for(
+    setups: impl Strategy<Value = Scenario> + 'static,
+    profile: Profile,
+) -> BoxedStrategy<Scenario> {
+    let setups = (setups, any::<Index>().no_shrink()).prop_map(|(setup, variant)| {
+        let variant = variant.index(setup.inner.variants.len());
+        single(&setup.inner, variant).expect("a variant of a valid scenario is valid")
+    });
+    saved(Schedules { setups: setups.boxed(), profile: profile.of_fuzzer() }.prop_map(drawn))
 }
 
 /// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has
-/// one variant, lasts 12 or 30 simulated seconds, and expects nothing, so only a bug fails it. They
-/// shrink as those of [`schedules`] do.
+/// one variant and expects nothing, so only a bug fails it.
+///
+/// All of these parts shrink, down to one broker and one producer with Kafka's defaults. The result
+/// is [saved](saved()) as a file.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    shrinking(generate::scenarios(profile.of_fuzzer()))
+    saved(Scenarios(profile.of_fuzzer()).prop_map(drawn))
 }
 
-fn shrinking(drawn: BoxedStrategy<faultline_scenario::Scenario>) -> BoxedStrategy<Scenario> {
-    FewestFaults(drawn).prop_map(|inner| Scenario { inner, is_drawn: true }).boxed()
+fn drawn(mut inner: faultline_scenario::Scenario) -> Scenario {
+    // The user's file has other faults, so reports must not name it in a command.
+    inner.file.clear();
+    Scenario { inner, is_drawn: true }
 }

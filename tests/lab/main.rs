@@ -31,4 +31,5 @@ mod scenario_errors;
 mod schema;
 mod sequence;
 mod starts;
+mod strategies;
 mod style;

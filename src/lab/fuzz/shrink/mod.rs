@@ -10,12 +10,15 @@
 //!
 //! A user's claim can be refuted in many ways, so there a candidate must also keep the `Mechanism`
 //! of the damage.
+//!
+//! `strategy` offers the candidates of the same search to a property test.
 
 mod schedule;
 mod shape;
 mod strategy;
 mod triggers;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -30,7 +33,7 @@ use faultline_verdict::{
 };
 use itertools::Itertools as _;
 pub use schedule::{as_admitted, without};
-pub use strategy::FewestFaults;
+pub use strategy::{Scenarios, Schedules};
 
 use super::hunt::defects_do_the_harm;
 use super::reparsed;
@@ -214,7 +217,7 @@ pub(crate) fn shrink_faults(
     budget: Budget,
 ) -> Shrunk {
     Search {
-        keeps_shape: true,
+        scope: Scope::Faults,
         ..Search::new(&run_only, scenario.clone(), failure, oracle, budget)
     }
     .shrink()
@@ -254,18 +257,23 @@ pub fn fewest_faults(
 /// Lets states trigger the faults of a scenario whose run `shows` something, with room in their
 /// delays. The result shows it too, and does not depend on the clock.
 pub fn triggered_by_state(scenario: Scenario, shows: &dyn Fn(&RunOutcome) -> bool) -> Scenario {
-    let failure = || Failure {
-        signature: Signature { rule: "witness".to_owned().into(), site: String::new() },
-        broken: Default::default(),
+    let oracle = |_: &Scenario, outcome: &RunOutcome| {
+        if shows(outcome) { Some(unnamed_failure()) } else { None }
     };
-    let oracle =
-        |_: &Scenario, outcome: &RunOutcome| if shows(outcome) { Some(failure()) } else { None };
     let budget = Budget { runs: 400, time: Duration::MAX };
 
-    let mut search = Search::new(&run_only, scenario, failure(), &oracle, budget);
+    let mut search = Search::new(&run_only, scenario, unnamed_failure(), &oracle, budget);
     triggers::replace_times(&mut search);
     triggers::give_room(&mut search);
     search.best
+}
+
+/// The only failure of an oracle that does not tell failures apart.
+fn unnamed_failure() -> Failure {
+    Failure {
+        signature: Signature { rule: "unnamed".to_owned().into(), site: String::new() },
+        broken: Default::default(),
+    }
 }
 
 /// The way in which the damage that refutes a claim came about, according to the run's first
@@ -293,14 +301,22 @@ impl Mechanism {
     }
 }
 
+/// The parts of a scenario that a search may change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Faults,
+    Everything,
+}
+
 /// The best scenario so far, and the budget spent on finding it.
 struct Search<'a> {
     best: Scenario,
     failure: Failure,
     /// Every candidate must keep it. It is `None` if the failure refutes no claim.
     mechanism: Option<Mechanism>,
-    /// Only the faults may change.
-    keeps_shape: bool,
+    scope: Scope,
+    /// The number of seeds under which a candidate may show the failure.
+    seeds: u64,
     /// Every candidate must do its harm only with its defects.
     keeps_harm: bool,
     /// The faults that fired in the best scenario's run.
@@ -312,6 +328,8 @@ struct Search<'a> {
     /// The number of accepted candidates.
     taken: u64,
     budget: Budget,
+    /// The oracle sets it to end the search.
+    is_abandoned: Option<&'a Cell<bool>>,
     clock: Clock,
 }
 
@@ -325,6 +343,20 @@ fn sessions_end_by_themselves(scenario: &Scenario) -> bool {
         config.broker_session_timeout < config.broker_heartbeat_interval * 2
     };
     scenario.variants.iter().any(|variant| ends(&variant.cluster.config))
+}
+
+/// Whether a client needs an internal topic that has more replicas than there are brokers. Kafka
+/// never creates that topic, so the client is stuck without any fault.
+fn lacks_coordinator(scenario: &Scenario) -> bool {
+    let variant = &scenario.variants[0];
+    let config = &variant.cluster.config;
+    let is_too_many = |replicas: i16| i64::from(replicas) > i64::from(variant.cluster.brokers);
+    let has_groups = variant.workloads.iter().any(|workload| workload.membership().is_some());
+    let has_shares = variant.workloads.iter().any(|workload| workload.sharing().is_some());
+
+    (has_groups && is_too_many(config.groups.offsets_topic_replication_factor))
+        || (has_shares && is_too_many(config.shares.topic_replication_factor))
+        || (variant.has_transactions() && is_too_many(config.transactions.topic_replication_factor))
 }
 
 /// The number of faults whose kinds `[tolerate]` excludes. A milder fault can be of another kind.
@@ -347,7 +379,8 @@ impl<'a> Search<'a> {
             best,
             failure,
             mechanism: None,
-            keeps_shape: false,
+            scope: Scope::Everything,
+            seeds: SEEDS_TRIED,
             keeps_harm: false,
             fired: Vec::new(),
             oracle,
@@ -355,6 +388,7 @@ impl<'a> Search<'a> {
             runs: 0,
             taken: 0,
             budget,
+            is_abandoned: None,
             clock: Clock::now(),
         }
     }
@@ -385,11 +419,14 @@ impl<'a> Search<'a> {
         loop {
             let taken = self.taken;
             schedule::drop_faults(self);
-            if !self.keeps_shape {
+            if self.scope == Scope::Everything {
                 shape::simplify(self);
             }
             schedule::simplify(self);
-            triggers::replace_times(self);
+            // A state is no simpler than a time. It only helps the failure to survive other seeds.
+            if self.seeds > 1 {
+                triggers::replace_times(self);
+            }
             schedule::round_times(self);
             if self.taken == taken || self.is_spent() {
                 return;
@@ -398,7 +435,9 @@ impl<'a> Search<'a> {
     }
 
     fn is_spent(&self) -> bool {
-        self.runs >= self.budget.runs || self.clock.elapsed() >= self.budget.time
+        self.runs >= self.budget.runs
+            || self.clock.elapsed() >= self.budget.time
+            || self.is_abandoned.is_some_and(Cell::get)
     }
 
     fn variant(&self) -> &Variant {
@@ -428,7 +467,7 @@ impl<'a> Search<'a> {
     /// of the next.
     fn offer(&mut self, candidate: &Scenario) -> bool {
         let Some(candidate) = self.fresh(candidate) else { return false };
-        for seed in (0..SEEDS_TRIED).map(|n| candidate.seed.wrapping_add(n)) {
+        for seed in (0..self.seeds).map(|n| candidate.seed.wrapping_add(n)) {
             if self.is_spent() {
                 return false;
             }
@@ -462,7 +501,7 @@ impl<'a> Search<'a> {
 
     /// Validates a candidate. Returns `None` if it is invalid or was already tried.
     fn fresh(&mut self, candidate: &Scenario) -> Option<Scenario> {
-        if self.is_spent() {
+        if self.is_spent() || *candidate == self.best {
             return None;
         }
         let text = faultline_scenario::render(candidate, &[]);
@@ -474,8 +513,9 @@ impl<'a> Search<'a> {
         let candidate = reparsed(candidate)?;
         let is_same =
             candidate.variants == self.best.variants && candidate.duration == self.best.duration;
-        let is_misconfigured =
-            sessions_end_by_themselves(&candidate) && !sessions_end_by_themselves(&self.best);
+        let is_misconfigured = [sessions_end_by_themselves, lacks_coordinator]
+            .iter()
+            .any(|has_mistake| has_mistake(&candidate) && !has_mistake(&self.best));
         if is_same
             || is_misconfigured
             || forbidden_faults(&candidate) > forbidden_faults(&self.best)

@@ -4,17 +4,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_config::ClientProfile;
+use faultline_config::{ClientProfile, ProducerConfig};
 use faultline_scenario::{
     Cluster, CommitStyle, ErrorHandling, Membership, Mirror, OnSendError, ProduceLoad, Rate, Role,
-    Scenario, Variant, hardware,
+    Scenario, Variant, Workload, hardware,
 };
 use faultline_world::writeback::Writeback;
 
 use super::Search;
 
 const LEGAL: &str = "Kafka's default is legal";
-const PLAIN_HARDWARE: [fn(&mut Cluster); 7] = [
+const PLAIN_HARDWARE: [fn(&mut Cluster); 10] = [
+    |cluster| {
+        cluster.controllers = 1;
+        cluster.observers = 0;
+        cluster.controller_racks.truncate(1);
+    },
+    |cluster| cluster.is_combined = false,
+    |cluster| cluster.disk_bytes = None,
     |cluster| cluster.log_dirs = vec!["data".to_owned()],
     |cluster| cluster.link = hardware::usual_link(),
     |cluster| cluster.disk = hardware::CLOUD,
@@ -25,6 +32,11 @@ const PLAIN_HARDWARE: [fn(&mut Cluster); 7] = [
 ];
 
 pub(super) fn simplify(search: &mut Search<'_>) {
+    // Large steps come first, because proptest allows only four steps for each of a test's cases.
+    for change in [only_first_producer, plain_cluster, plain_topics, plain_producers] {
+        search.offer_with(change);
+    }
+
     drop_workloads(search);
     drop_topics(search);
     fewer_partitions(search);
@@ -34,6 +46,53 @@ pub(super) fn simplify(search: &mut Search<'_>) {
     default_configuration(search);
     plain_mirror(search);
     shorter(search);
+}
+
+fn only_first_producer(variant: &mut Variant) {
+    let is_producer = |workload: &&Workload| workload.load().is_some() && !workload.is_past();
+    let Some(producer) = variant.workloads.iter().find(is_producer).cloned() else { return };
+    variant.topics.retain(|topic| producer.has_topic(&topic.name));
+    variant.workloads = vec![producer];
+}
+
+fn plain_cluster(variant: &mut Variant) {
+    for change in PLAIN_HARDWARE {
+        change(&mut variant.cluster);
+    }
+    remove_racks(variant);
+    variant.cluster.config = variant.cluster.defaults();
+}
+
+fn plain_topics(variant: &mut Variant) {
+    for topic in &mut variant.topics {
+        topic.partitions = 1;
+        topic.replicas.clear();
+        topic.config.clear();
+    }
+}
+
+fn plain_producers(variant: &mut Variant) {
+    let release = variant.cluster.release;
+    for workload in &mut variant.workloads {
+        if let Role::Producer { load, config, .. } = &mut workload.role {
+            *load = ProduceLoad::plain(load.records, Some(Rate::per_second(10)));
+            *config = release.map_or_else(ProducerConfig::default, ProducerConfig::of_release);
+            workload.start = Duration::ZERO;
+        }
+    }
+}
+
+fn remove_racks(variant: &mut Variant) {
+    variant.cluster.racks.clear();
+    variant.cluster.controller_racks.clear();
+    variant.cluster.client_racks.clear();
+    variant.cluster.rack_aware = true;
+    variant.cluster.rack_latency = hardware::RACK_LATENCY;
+    for workload in &mut variant.workloads {
+        if let Some(config) = workload.consumer_config_mut() {
+            config.client_rack.clear();
+        }
+    }
 }
 
 fn drop_workloads(search: &mut Search<'_>) {
@@ -111,9 +170,13 @@ fn fewer_records(search: &mut Search<'_>) {
 }
 
 /// Tries workloads that start at once, have no keys, use the default size, send at a round rate and
-/// handle no errors.
+/// handle no errors. Members also lose their scheduled ends, pauses and seeks.
 fn plain_workloads(search: &mut Search<'_>) {
-    let plain_loads: [fn(&mut ProduceLoad); 5] = [
+    let plain_loads: [fn(&mut ProduceLoad); 6] = [
+        |load| {
+            let plain = ProduceLoad::plain(load.records, load.rate);
+            *load = ProduceLoad { is_past: load.is_past, ..plain };
+        },
         |load| load.on_error = OnSendError::Log,
         |load| {
             load.keys = None;
@@ -127,7 +190,15 @@ fn plain_workloads(search: &mut Search<'_>) {
                 .map(|rate| Rate::per_second((rate.records_per_second() as u64 / 10 * 10).max(10)))
         },
     ];
-    let plain_members: [fn(&mut Membership); 3] = [
+    let plain_members: [fn(&mut Membership); 7] = [
+        |member| member.ending = None,
+        |member| member.pause = None,
+        |member| member.seek = None,
+        |member| {
+            member.processing = Duration::ZERO;
+            member.processing_spread = Duration::ZERO;
+            member.workers = 1;
+        },
         |member| member.queue = None,
         |member| member.errors = ErrorHandling::default(),
         |member| {
@@ -178,18 +249,7 @@ fn default_cluster(search: &mut Search<'_>) {
     for change in PLAIN_HARDWARE {
         search.offer_with(|variant| change(&mut variant.cluster));
     }
-
-    // Removing the racks also removes the clients' racks.
-    search.offer_with(|variant| {
-        variant.cluster.racks = Vec::new();
-        variant.cluster.rack_aware = true;
-        variant.cluster.rack_latency = hardware::RACK_LATENCY;
-        for workload in &mut variant.workloads {
-            if let Some(config) = workload.consumer_config_mut() {
-                config.client_rack.clear();
-            }
-        }
-    });
+    search.offer_with(remove_racks);
 
     for index in (0..search.variant().cluster.links.len()).rev() {
         search.offer_with(|variant| drop(variant.cluster.links.remove(index)));

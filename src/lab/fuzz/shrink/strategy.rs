@@ -1,106 +1,268 @@
-//! Lets proptest shrink a scenario by removing its faults.
+//! Lets proptest drive the shrinker.
 //!
-//! proptest's own shrinking would simplify each drawn number in turn. It uses up its budget on
-//! them, and passes over the schedule only once, so faults remain that the failure does not need.
+//! proptest's own shrinking would simplify each of several hundred drawn numbers in turn, and use
+//! up its steps on them. So a failing scenario goes to a [`Search`], whose oracle is the property.
+//! Both the search and proptest expect to make the calls, so the search has a thread of its own.
+//! The two threads take turns, and no clock limits them, so the result is deterministic.
 
-use faultline_runner::run::{RunOptions, run_one};
+use std::cell::Cell;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use faultline_judge::{RunOutcome, examine};
 use faultline_scenario::Scenario;
-use faultline_trace::outcome::FiredFault;
-use proptest::strategy::{NewTree, Strategy, ValueTree};
+use proptest::strategy::{BoxedStrategy, Just, NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 
-use super::without;
-use crate::reparsed;
+use super::{Budget, Scope, Search, run_only, schedule, unnamed_failure};
+use crate::{Profile, generate, reparsed};
 
-/// Draws the scenarios of another strategy, which have one variant each. A failing one shrinks
-/// until the test passes without any single one of its faults. Cluster and clients stay as they
-/// are.
+/// Draws the fuzzer's scenarios. Their faults, cluster, load and settings all shrink.
 #[derive(Debug)]
-pub struct FewestFaults<S>(pub S);
+pub struct Scenarios(pub Profile);
 
-impl<S: Strategy<Value = Scenario>> Strategy for FewestFaults<S> {
-    type Tree = Schedule;
+impl Strategy for Scenarios {
+    type Tree = Tree;
     type Value = Scenario;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
-        let failing = self.0.new_tree(runner)?.current();
-        Ok(Schedule { failing, candidate: None, untried: None, fired: Vec::new() })
+        let drawn = generate::scenarios(self.0).new_tree(runner)?.current();
+        Ok(Tree::new(drawn, Scope::Everything))
     }
 }
 
-/// The state of a search by delta debugging (Zeller and Hildebrandt, 2002).
-pub struct Schedule {
-    /// The smallest scenario that is known to fail.
-    failing: Scenario,
-    /// The scenario that proptest is testing, if that is not `failing`.
+/// Draws faults for a user's setups. The search changes only the faults, so that a setup remains a
+/// value of the user's strategy. That strategy then shrinks the setup under the remaining faults.
+#[derive(Debug)]
+pub struct Schedules {
+    /// Each has one variant, and no matrix.
+    pub setups: BoxedStrategy<Scenario>,
+    pub profile: Profile,
+}
+
+impl Strategy for Schedules {
+    type Tree = Tree;
+    type Value = Scenario;
+
+    fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
+        let setup = self.setups.new_tree(runner)?;
+        let drawn = generate::schedules(&setup.current(), self.profile).new_tree(runner)?.current();
+        Ok(Tree { setup, ..Tree::new(drawn, Scope::Faults) })
+    }
+}
+
+/// A drawn scenario, and the progress of its shrinking.
+pub struct Tree {
+    /// The drawn scenario, and later the smallest one that has failed.
+    best: Scenario,
+    /// The scenario that proptest is to test, if that is not `best`.
     candidate: Option<Scenario>,
-    /// The sets of faults that have not been removed from `failing` yet. `None` until shrinking
-    /// begins.
-    untried: Option<std::vec::IntoIter<Vec<usize>>>,
-    /// When the faults of `failing` start. A fault that waits for a removed one gets this time.
-    fired: Vec<FiredFault>,
+    /// Whether proptest has read the candidate.
+    is_read: Cell<bool>,
+    setup: Box<dyn ValueTree<Value = Scenario>>,
+    scope: Scope,
+    stage: Stage,
 }
 
-impl Schedule {
-    fn next_candidate(&mut self) {
-        let Schedule { failing, fired, .. } = self;
-        self.candidate = self.untried.iter_mut().flatten().find_map(|removed| {
-            let mut smaller = failing.clone();
-            smaller.variants[0].faults = without(&failing.variants[0].faults, &removed, fired);
-            reparsed(&smaller)
-        });
-    }
+enum Stage {
+    Drawn,
+    Searching(SearchThread),
+    ShrinkingSetup {
+        has_shrunk: bool,
+    },
+    /// A smaller setup may need fewer faults.
+    SearchingAgain(SearchThread),
+    Done,
 }
 
-impl ValueTree for Schedule {
+/// The result of the property for one scenario.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tested {
+    Failed,
+    Passed,
+}
+
+impl ValueTree for Tree {
     type Value = Scenario;
 
     fn current(&self) -> Scenario {
-        self.candidate.as_ref().unwrap_or(&self.failing).clone()
+        self.is_read.set(true);
+        self.candidate.as_ref().unwrap_or(&self.best).clone()
     }
 
     /// The current scenario has failed.
     fn simplify(&mut self) -> bool {
         if let Some(smaller) = self.candidate.take() {
-            self.failing = smaller;
-            self.untried = None;
+            self.best = smaller;
+            if let Stage::ShrinkingSetup { has_shrunk } = &mut self.stage {
+                *has_shrunk = true;
+            }
         }
-        if self.untried.is_none() {
-            self.fired = run_one(&self.failing, 0, self.failing.seed, RunOptions::default()).faults;
-            self.untried = Some(removals(self.failing.variants[0].faults.len()).into_iter());
-        }
-        self.next_candidate();
+        self.candidate = self.next_candidate(Tested::Failed);
         self.candidate.is_some()
     }
 
-    /// The current scenario has passed. After the last candidate, the failing scenario is the
-    /// current one again.
+    /// The current scenario has passed. After the last candidate, `best` is current again.
     fn complicate(&mut self) -> bool {
-        let had_candidate = self.candidate.is_some();
-        if had_candidate {
-            self.next_candidate();
+        if self.candidate.is_none() {
+            return false;
         }
-        had_candidate
+
+        // When proptest is out of steps, it rejects all further candidates without reading them.
+        // The search would still simulate each one.
+        if !self.is_read.get() {
+            self.stage = Stage::Done;
+        }
+        self.candidate = self.next_candidate(Tested::Passed);
+        true
     }
 }
 
-/// The indexes to remove from `count` faults: all of them, then each half, each quarter, and so on
-/// down to each fault.
-fn removals(count: usize) -> Vec<Vec<usize>> {
-    let all: Vec<usize> = (0..count).collect();
-    let mut removals = Vec::new();
-    let mut size = count;
-    while size > 1 {
-        removals.extend(all.chunks(size).map(<[usize]>::to_vec));
-        size = size.div_ceil(2);
+impl Tree {
+    fn new(drawn: Scenario, scope: Scope) -> Tree {
+        Tree {
+            setup: Box::new(Just(drawn.clone())),
+            best: drawn,
+            candidate: None,
+            is_read: Cell::new(false),
+            scope,
+            stage: Stage::Drawn,
+        }
     }
-    removals.extend(all.iter().map(|index| vec![*index]));
-    removals
+
+    fn next_candidate(&mut self, mut last: Tested) -> Option<Scenario> {
+        self.is_read.set(false);
+        loop {
+            let candidate = match &mut self.stage {
+                Stage::Drawn => None,
+                Stage::Searching(search) | Stage::SearchingAgain(search) => search.resume(last),
+                Stage::ShrinkingSetup { .. } => self.next_setup(last),
+                Stage::Done => return None,
+            };
+            if candidate.is_some() {
+                return candidate;
+            }
+
+            // Each stage begins with the best scenario, which has failed.
+            self.stage = self.next_stage();
+            last = Tested::Failed;
+        }
+    }
+
+    fn next_stage(&self) -> Stage {
+        let search = || SearchThread::start(self.best.clone(), self.scope);
+        match self.stage {
+            Stage::Drawn => Stage::Searching(search()),
+            Stage::Searching(_) => Stage::ShrinkingSetup { has_shrunk: false },
+            Stage::ShrinkingSetup { has_shrunk: true } => Stage::SearchingAgain(search()),
+            Stage::ShrinkingSetup { has_shrunk: false }
+            | Stage::SearchingAgain(_)
+            | Stage::Done => Stage::Done,
+        }
+    }
+
+    /// The next value of the user's strategy, with the faults of the best scenario.
+    fn next_setup(&mut self, mut last: Tested) -> Option<Scenario> {
+        loop {
+            let has_moved = match last {
+                Tested::Failed => self.setup.simplify(),
+                Tested::Passed => self.setup.complicate(),
+            };
+            if !has_moved {
+                return None;
+            }
+
+            let mut candidate = self.setup.current();
+            candidate.variants[0].faults.clone_from(&self.best.variants[0].faults);
+            last = match reparsed(&candidate) {
+                // A fault is aimed at something that this setup lacks.
+                None => Tested::Passed,
+                Some(candidate) if candidate == self.best => Tested::Failed,
+                Some(candidate) => return Some(candidate),
+            };
+        }
+    }
+}
+
+/// A search that waits at each candidate until the property has tested it. Dropping it ends the
+/// thread.
+struct SearchThread {
+    candidates: Receiver<Candidate>,
+    /// The search waits here for the result of its last candidate.
+    waiting: Option<Sender<Tested>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+struct Candidate {
+    scenario: Scenario,
+    result: Sender<Tested>,
+}
+
+impl SearchThread {
+    fn start(failing: Scenario, scope: Scope) -> SearchThread {
+        let (sender, candidates) = channel();
+        let thread = std::thread::spawn(move || search(failing, scope, &sender));
+        SearchThread { candidates, waiting: None, thread: Some(thread) }
+    }
+
+    /// Returns the next candidate, or `None` if the search is over.
+    fn resume(&mut self, last: Tested) -> Option<Scenario> {
+        if let Some(waiting) = self.waiting.take() {
+            waiting.send(last).expect("the search waits for this result");
+        }
+
+        let Ok(Candidate { scenario, result }) = self.candidates.recv() else {
+            self.thread.take()?.join().expect("the shrinker does not panic");
+            return None;
+        };
+        self.waiting = Some(result);
+        Some(scenario)
+    }
+}
+
+/// Shrinks `failing` for as long as somebody tests the `candidates`.
+fn search(failing: Scenario, scope: Scope, candidates: &Sender<Candidate>) {
+    let first = run_only(&failing, failing.seed);
+    let first_bug = examine(&first).map(|bug| bug.signature);
+
+    let is_abandoned = Cell::new(false);
+    let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
+        // proptest accepts any failure. So it never sees a candidate that breaks in a new way, such
+        // as one whose run does not finish.
+        if examine(outcome).is_some_and(|bug| Some(bug.signature) != first_bug) {
+            return None;
+        }
+
+        let tested = test(scenario, candidates);
+        is_abandoned.set(tested.is_none());
+        if tested == Some(Tested::Failed) { Some(unnamed_failure()) } else { None }
+    };
+
+    // Each further seed would cost one of proptest's steps, and the seed may be the user's.
+    let unlimited = Budget { runs: u64::MAX, time: Duration::MAX };
+    let mut search = Search {
+        scope,
+        seeds: 1,
+        fired: first.faults,
+        is_abandoned: Some(&is_abandoned),
+        ..Search::new(&run_only, failing, unnamed_failure(), &oracle, unlimited)
+    };
+    search.simplify();
+    if !search.is_spent() {
+        schedule::fix_admitted_times(&mut search);
+    }
+}
+
+/// Waits for the result of the property. Returns `None` if proptest has stopped shrinking.
+fn test(scenario: &Scenario, candidates: &Sender<Candidate>) -> Option<Tested> {
+    let (result, receiver) = channel();
+    candidates.send(Candidate { scenario: scenario.clone(), result }).ok()?;
+    receiver.recv().ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use proptest::strategy::Just;
     use proptest::test_runner::{Config, TestCaseError, TestError};
 
     use super::*;
@@ -127,7 +289,7 @@ fault = [
             scenario.variants[0].faults.iter().any(|f| f.text.0 == action)
         };
         let mut runner = TestRunner::new(Config { failure_persistence: None, ..Config::default() });
-        let result = runner.run(&FewestFaults(Just(scenario)), |scenario| {
+        let result = runner.run_one(Tree::new(scenario, Scope::Faults), |scenario| {
             if needed.iter().all(|action| has(&scenario, action)) {
                 Err(TestCaseError::fail("it fails"))
             } else {

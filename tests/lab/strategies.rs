@@ -1,0 +1,165 @@
+//! The library's strategies, as a user of proptest meets them when a property fails.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use faultline_sim::{
+    Acks, Builder, Cluster, FaultKind, Figure, Producer, Profile, Scenario, Target, Tolerate,
+    Topic, clusters, faults, loads, saved, scenarios, schedules, schedules_for,
+};
+use faultline_testkit::sweep;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestError, TestRunner};
+
+const TIME: Duration = Duration::from_secs(2);
+
+fn config(seed: u64) -> ProptestConfig {
+    ProptestConfig {
+        failure_persistence: None,
+        rng_seed: RngSeed::Fixed(seed),
+        ..ProptestConfig::default()
+    }
+}
+
+/// The input that proptest reports for a property that `fails` for some values.
+fn smallest<T: Debug>(
+    config: ProptestConfig,
+    values: BoxedStrategy<T>,
+    fails: fn(&T) -> bool,
+) -> T {
+    let result = TestRunner::new(config).run(&values, |value| {
+        prop_assert!(!fails(&value));
+        Ok(())
+    });
+    let Err(TestError::Fail(_, smallest)) = result else { panic!("{result:?}") };
+    assert!(fails(&smallest), "{smallest:?}");
+    smallest
+}
+
+/// Reads the file that proptest's message names.
+fn from_its_file(failure: &Scenario) -> Scenario {
+    let message = TestError::Fail("it fails".into(), failure).to_string();
+    let (_, file) = message.split_once("# Reproduce: faultline run ").expect(&message);
+    Scenario::load(file.trim()).unwrap()
+}
+
+fn orders(cluster: Cluster) -> Builder {
+    let replicas = cluster.broker_count().min(3);
+    Builder::new(TIME).cluster(cluster).topic(Topic::new("orders").replicas(replicas))
+}
+
+fn shop(cluster: Cluster) -> Builder {
+    orders(cluster).producer(Producer::new("orders").records(17).acks(Acks::Leader))
+}
+
+#[test]
+fn a_property_that_always_fails_ends_with_15_lines_even_with_few_cases() {
+    let profiles = [
+        Profile::All,
+        Profile::Transactions,
+        Profile::Share,
+        Profile::Groups,
+        Profile::Storage,
+        Profile::Replication,
+    ];
+    for (seed, profile) in (0..sweep(2, 36)).zip(profiles.into_iter().cycle()) {
+        // By default, proptest allows 16 steps of shrinking for four cases.
+        let config = ProptestConfig { cases: 4, ..config(seed) };
+        let text = smallest(config, scenarios(profile), |_| true).to_string();
+        assert!(text.lines().count() <= 15, "seed {seed}:\n{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_group_that_the_failure_needs_keeps_its_coordinator() {
+    let has_group = |scenario: &Scenario| scenario.to_string().contains("\ngroup = ");
+    let failure = smallest(config(1), scenarios(Profile::Groups), has_group);
+    assert!(failure.to_string().lines().count() <= 25, "{failure}");
+
+    let text = failure.to_string();
+    let topic = text.lines().find(|line| line.starts_with("topic = ")).unwrap();
+    let producer = format!(
+        "[[workload]]\nkind = 'produce'\n{topic}\nrecords = 5\nacks = 'all'\nstart = '10s'"
+    );
+    let run = Scenario::parse(&(text.clone() + &producer)).unwrap().run();
+    assert_eq!(run.figure(Figure::Unprocessed), Some(0), "{text}{run}");
+}
+
+#[test]
+fn a_users_cluster_load_and_seed_stay_while_a_schedule_shrinks() {
+    let cluster = Cluster::new(4).racks(&["a", "b"]).config("replica.lag.time.max.ms", 5_000);
+    let own = shop(cluster).tolerate(Tolerate::racks(1)).build().unwrap().with_seed(7);
+    let failure = smallest(config(1), schedules(&own, Profile::All), |_| true);
+    assert_eq!(failure.to_string(), own.to_string());
+}
+
+#[test]
+fn a_drawn_setup_shrinks_within_its_strategy_and_its_faults_within_the_tolerated_kinds() {
+    let tolerant = |builder: Builder| {
+        builder.tolerate(Tolerate::machines(1).kinds(&[FaultKind::PowerLoss])).build().unwrap()
+    };
+    let setups = (clusters(3..=3), loads("orders", Acks::All))
+        .prop_map(move |(cluster, load)| tolerant(orders(cluster).load(load)));
+    let drawn = schedules_for(setups, Profile::Storage);
+    let failure = smallest(config(1), drawn, |scenario| scenario.fault_count() > 0);
+
+    let text = failure.to_string();
+    assert_eq!(failure.fault_count(), 1, "{text}");
+    for line in ["brokers = 3", "records = 1", r#"do = "power-loss""#] {
+        assert_eq!(text.lines().filter(|other| *other == line).count(), 1, "{line} in\n{text}");
+    }
+    assert!(!text.contains("config") && !text.contains("consume"), "{text}");
+}
+
+#[test]
+fn each_part_shrinks_to_the_simplest_value_that_fails() {
+    let targets = [Target::Broker(2), Target::Brokers];
+    for seed in 0..20 {
+        let drawn = (clusters(3..=9), faults(&targets, TIME)).boxed();
+        let (cluster, fault) = smallest(config(seed), drawn, |(it, _)| it.broker_count() > 4);
+        assert_eq!(format!("{cluster:?}"), "Cluster(brokers = 5, controllers = 1)");
+        assert_eq!(
+            format!("{fault:?}"),
+            r#"Fault(do = "pause", target = "broker(2)", at = "0s", for = "1ms")"#
+        );
+    }
+}
+
+#[test]
+fn any_parts_make_a_scenario_that_passes() {
+    let targets = [
+        Target::Leader("orders", 0),
+        Target::Followers("orders", 0),
+        Target::Brokers,
+        Target::Client("producer-1"),
+    ];
+    let parts = (clusters(2..=5), loads("orders", Acks::All), vec(faults(&targets, TIME), 0..4));
+    proptest!(ProptestConfig { cases: sweep(8, 100), ..config(1) }, |(parts in parts)| {
+        let (cluster, load, faults) = parts;
+        let builder = orders(cluster).load(load).faults(faults).tolerate(Tolerate::machines(1));
+        builder.build()?.run().check().map_err(TestCaseError::fail)?;
+    });
+}
+
+#[test]
+fn the_message_names_a_file_that_replays_the_failure() {
+    let drawn = vec(faults(&[Target::Brokers], TIME), 0..4)
+        .prop_map(|faults| shop(Cluster::new(1)).faults(faults).build().unwrap());
+    let failure = smallest(config(1), saved(drawn), |scenario| scenario.run().lost() > 0);
+    assert_eq!(failure.fault_count(), 1);
+    assert_eq!(from_its_file(&failure).run().digest(), failure.run().digest());
+    assert!(!format!("{:?}", failure.with_seed(2)).contains("Reproduce"));
+}
+
+#[test]
+fn the_last_failure_is_saved_when_proptest_runs_out_of_steps() {
+    let own = shop(Cluster::new(3)).build().unwrap();
+    for max_shrink_iters in 1..=3 {
+        let config = ProptestConfig { max_shrink_iters, ..config(1) };
+        let drawn = schedules(&own, Profile::Replication);
+        let failure = smallest(config, drawn, |scenario| scenario.fault_count() > 2);
+        assert_eq!(from_its_file(&failure).to_string(), failure.to_string());
+    }
+}
