@@ -688,6 +688,20 @@ mod tests {
     }
 
     #[test]
+    fn a_client_is_removed_although_a_fault_hits_a_later_one() {
+        let more = "[[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 2\n\
+                    [[fault]]\nat = '0s'\ndo = 'crash'\ntarget = 'client(producer-2)'\n";
+        let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + more));
+        let scenario = crate::single(&scenario.expect("it is valid"), 0).expect("it is valid");
+        let oracle = |_: &Scenario, outcome: &RunOutcome| {
+            if outcome.faults.is_empty() { None } else { Some(unnamed_failure()) }
+        };
+        let shrunk = shrink(&scenario, unnamed_failure(), &oracle, Budget::default());
+        let records = shrunk.scenario.variants[0].producers().map(|(_, load, _)| load.records);
+        assert_eq!(records.collect_vec(), [2]);
+    }
+
+    #[test]
     fn no_cluster_becomes_one_whose_sessions_end_by_themselves() {
         let scenario = faultline_scenario::parse("quick", "", QUICK).expect("it is valid");
         let failure = || Failure {

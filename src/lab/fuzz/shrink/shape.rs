@@ -7,7 +7,7 @@ use std::time::Duration;
 use faultline_config::{ClientProfile, ProducerConfig};
 use faultline_scenario::{
     Cluster, CommitStyle, ErrorHandling, Membership, Mirror, OnSendError, ProduceLoad, Rate, Role,
-    Scenario, Variant, Workload, hardware,
+    Scenario, Target, Variant, Workload, hardware,
 };
 use faultline_world::writeback::Writeback;
 
@@ -99,7 +99,35 @@ fn drop_workloads(search: &mut Search<'_>) {
     let mut index = search.variant().workloads.len();
     while index > 0 && search.variant().workloads.len() > 1 {
         index -= 1;
-        search.offer_with(|variant| drop(variant.workloads.remove(index)));
+        search.offer_with(|variant| remove_workload(variant, index));
+    }
+}
+
+/// Simulated clients are numbered in the order of the file, so the later ones get new names. Faults
+/// keep hitting the same clients.
+fn remove_workload(variant: &mut Variant, index: usize) {
+    let removed = variant.workloads.remove(index);
+    if removed.program().is_some() {
+        return;
+    }
+
+    let prefix = removed.name.trim_end_matches(char::is_numeric);
+    let later = variant.workloads[index..].iter().map(Workload::name);
+    let mut new_names = BTreeMap::new();
+    let mut free_name = &removed.name;
+    for name in later.filter(|name| name.starts_with(prefix)) {
+        new_names.insert(name, free_name);
+        free_name = name;
+    }
+
+    for fault in &mut variant.faults {
+        fault.each_target(&mut |target| {
+            if let Target::Client(name) = target
+                && let Some(new_name) = new_names.get(name)
+            {
+                name.clone_from(new_name);
+            }
+        });
     }
 }
 
