@@ -32,4 +32,5 @@ mod scenario_errors;
 mod schema;
 mod sequence;
 mod starts;
+mod strategies;
 mod style;
