@@ -555,6 +555,15 @@ fn a_transaction_counts_only_the_records_that_it_has_sent() {
 }
 
 #[test]
+fn a_duplicate_ends_the_wait_for_a_follower_outside_the_isr() {
+    let scenario = fixture("follower-loses-directory");
+    for seed in 1..=sweep(2, 20) {
+        let outage_ms = checked(&scenario, seed).figures.shown(Figure::WriteOutage);
+        assert!((25_000..35_000).contains(&outage_ms), "seed {seed}: {outage_ms} ms");
+    }
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_wait_that_never_ends_counts_until_the_run_does() {
     assert!(

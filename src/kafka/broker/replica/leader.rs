@@ -125,7 +125,10 @@ impl Partition {
             .append_from(records, self.leader_epoch, wall_clock_ms, appender)
             .map_err(refused_or_failed)?;
         if appended.batches.is_empty() {
-            return Ok(LeaderAppend { appended, high_watermark_advanced: false });
+            // Kafka checks the high watermark after a duplicate too. The leader may have stopped
+            // waiting for a follower outside the ISR, and no new record may come to show that.
+            let high_watermark_advanced = self.maybe_advance_high_watermark(now, env, None);
+            return Ok(LeaderAppend { appended, high_watermark_advanced });
         }
         assert!(appended.last_offset + 1 == self.log.log_end());
 
