@@ -195,6 +195,7 @@ fn unrelated_events_excuse_nothing() {
             "deletion-by-follower" => &["nonmonotonic-poll"],
             "locked-out-after-lost-metadata" | "rot-in-another-topic" => &["liveness"],
             "two-owners-after-recreation" => &["owned-twice"],
+            "unreached-limit" => &["stuck-group"],
             _ => &["lost-write", "unseen"],
         };
         let failure = examine(&run_one(&scenario, 0, scenario.seed, RunOptions::default()));

@@ -32,3 +32,4 @@ mod schema;
 mod sequence;
 mod starts;
 mod style;
+mod unreached_limits;

@@ -217,6 +217,11 @@ pub enum Breach {
     #[error("{member} begins at {offset} where group {group} had committed {committed}")]
     Rewound { group: String, member: String, offset: Offset, committed: i64 },
     #[error(
+        "{member} begins at {offset}, because {former} of {group} polled up to {polled} and handed \
+         the partition over without a commit"
+    )]
+    HandoverRepeat { group: Name, member: Name, offset: Offset, former: Name, polled: Offset },
+    #[error(
         "{} and {} own it, both in generation {generation} of {group}",
         .members[0],
         .members[1]
@@ -418,6 +423,7 @@ impl Breach {
             SessionEndedEarly { .. } => Rule::SessionEndedEarly,
             ExpiredInRebalance { .. } => Rule::ExpiredInRebalance,
             StaleCommit { .. } => Rule::StaleCommit,
+            HandoverRepeat { .. } => Rule::HandoverRepeat,
             Rewound { .. } => Rule::OffsetRewind,
             OwnedTwice { .. } => Rule::OwnedTwice,
             UnownedTooLong { .. } => Rule::UnownedTooLong,
@@ -454,6 +460,7 @@ impl Breach {
     pub fn offset(&self) -> Option<Offset> {
         match self {
             Breach::CorruptCopy { offset, .. }
+            | Breach::HandoverRepeat { offset, .. }
             | Breach::Rewound { offset, .. }
             | Breach::Skipped { offset, .. } => Some(*offset),
             _ => None,
@@ -464,6 +471,7 @@ impl Breach {
     pub fn group(&self) -> Option<&str> {
         use Breach::*;
         match self {
+            HandoverRepeat { group, .. } => Some(group),
             Rewound { group, .. } | OwnedTwice { group, .. } | UnownedTooLong { group, .. } => {
                 Some(group)
             }

@@ -110,7 +110,7 @@ causes! {
     NotVerified: Settings("transaction.partition.verification.enable=false");
     TransactionalIdExpired: Settings("transactional.id.expiration.ms");
     BatchTooLarge: Settings("segment.bytes below batch.size");
-    MemberRejected: Settings("group.remote.assignor or session.timeout.ms");
+    MemberRejected: Settings("group.max.size, group.remote.assignor or session.timeout.ms");
     CoordinatorLimits: Settings("a timeout or a size limit that is too small for the group's \
         coordinator");
     OffsetsReset: Operator("a reset of offsets");
@@ -319,7 +319,7 @@ impl Cause {
 
 macro_rules! settings {
     ($($(#[$doc:meta])* $setting:ident,)*) => {
-        /// The settings that guarantee nothing, and so allow damage without any event.
+        /// The settings that allow damage without a fault. A limit does so only once it is reached.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Setting {
             $($(#[$doc])* $setting),*

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::{Log, Send};
 use crate::rules::prelude::*;
 use crate::rules::producers::producer_sequence::forgetting;
+use crate::state::limits::Sign;
 
 /// A guarantee that settings grant to records.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -56,20 +57,22 @@ impl Guarantee {
     fn is_granted_to(self, producer: &Client) -> bool {
         match self {
             Durability => producer.acks == Some(Acks::All),
-            Order => why_unordered(producer).is_none(),
+            Order => producer.acks != Some(Acks::Zero) && !producer.may_overtake(),
             // Without idempotence, this lasts only until the first retry.
             NoDuplicates => true,
             Atomicity => producer.transactional_id.is_some(),
-            Progress => producer.hostile_setting.is_none(),
+            Progress => producer.limits.iter().all(|limit| limit.sign != Sign::Unseen),
         }
     }
 }
 
-fn why_unordered(producer: &Client) -> Option<Setting> {
+/// The setting by which a producer may reorder records without an event in the trace.
+fn why_unordered(state: &ClusterState, producer: &Client) -> Option<Setting> {
     if producer.acks == Some(Acks::Zero) {
         return Some(Setting::NothingPromised);
     }
-    if producer.has_several_in_flight && !producer.is_idempotent {
+    // A foreign client may use several connections, and need not show its retries.
+    if producer.may_overtake() && (producer.is_command || state.is_real) {
         return Some(Setting::RetryOvertaken);
     }
     None
@@ -125,7 +128,9 @@ impl Judge<'_> {
             }),
             Order => state
                 .resend_of(log.id, value, date)
-                .or_else(|| Some(why_unordered(state.settings.clients.get(&first.client)?)?.into()))
+                .or_else(|| {
+                    Some(why_unordered(state, state.settings.clients.get(&first.client)?)?.into())
+                })
                 .or_else(|| self.forgotten_producer(log, value, date))
                 .or(named),
             NoDuplicates => state
@@ -138,12 +143,14 @@ impl Judge<'_> {
                 .or_else(|| copies().find_map(|copy| self.left_open(log, copy.offset, date)))
                 .or_else(|| self.lost_index(log, first.event..date))
                 .or_else(|| sends.iter().find_map(|send| self.lost_transaction(log, send, date))),
-            Progress => state.why_not_readable(log.partition?),
+            Progress => state
+                .why_not_readable(log.partition?)
+                .or_else(|| state.limit_in_effect(first.client)),
         }
     }
 
     /// A suspension that names this very record.
-    fn named(
+    pub(crate) fn named(
         &self,
         guarantee: Guarantee,
         id: TopicPartition,

@@ -131,7 +131,7 @@ impl Allowance {
         self.cause
     }
 
-    /// The event that allows the damage, or `None` if a setting does.
+    /// The event that allows the damage, or `None` if a setting alone does.
     pub fn event(self) -> Option<EventId> {
         self.origin.map(|origin| origin.event)
     }
@@ -140,6 +140,11 @@ impl Allowance {
     pub(crate) fn of_event(origin: Moment, cause: Cause) -> Allowance {
         assert!(cause.event().is_some(), "{cause:?} is a setting");
         Allowance { cause, origin: Some(origin) }
+    }
+
+    /// A setting, and the event in which it has taken effect.
+    pub(crate) fn of_effect(origin: Moment, setting: Setting) -> Allowance {
+        Allowance { cause: setting.cause(), origin: Some(origin) }
     }
 
     /// The same event or setting, under the name of its consequence.

@@ -20,6 +20,8 @@ faultline_protocol::marks! {
         QuorumTimerEndsEarly,
         /// A broker loads the log of a partition that the controller has never made.
         StrayLogLoaded,
+        /// A broker finds a log twice, because a directory has failed at the end of its move.
+        LogInTwoDirectories,
         /// The winner of an unclean election begins with a short log after it was deposed.
         UncleanLeaderWakesLate,
         /// A broker that was elected twice hears of the first election, and lacks records.

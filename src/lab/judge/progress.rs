@@ -1,6 +1,6 @@
 //! The guarantee of progress. It is judged once, after all faults have ended.
 //!
-//! A client with sane settings needs its partitions and its coordinators, a partition needs its
+//! A client within its limits needs its partitions and its coordinators, a partition needs its
 //! brokers, and all need a controller. If the guarantee is suspended for one of these, it is also
 //! suspended for everything that depends on it.
 
@@ -156,7 +156,10 @@ impl ClusterState {
 
         match self.coordinator_log(topic, id) {
             Some(log) => self.why_not_writable(log),
-            None if i64::from(replicas) > self.settings.broker_count => Some(setting.into()),
+            None if i64::from(replicas) > self.settings.broker_count => {
+                let halted = || self.brokers.ids().find_map(|id| self.halt(Subject::Broker(id)));
+                self.topic_rejection(topic, setting).or(self.why_no_controller()).or_else(halted)
+            }
             // Too few brokers may be left to create the topic.
             None => {
                 let halts = Vec::from_iter(
@@ -220,7 +223,7 @@ impl ClusterState {
         let client = &self.settings.clients[&name];
         self.why_never_ended(client, None)
             .or(self.halt(Subject::Client(name)))
-            .or(client.hostile_setting.map(Allowance::from))
+            .or_else(|| self.limit_in_effect(name))
     }
 
     /// Why a group need not assign a partition, or get a position in it.

@@ -1,14 +1,18 @@
-//! Decides before a run whether a client's settings are sane. Only then does it have the guarantee
-//! of progress.
+//! Lists before a run the limits that can keep a client from finishing. The client has the
+//! guarantee of progress until it reaches one of them, which `state/limits.rs` notes.
 
 use std::time::Duration;
 
 use faultline_config::{
     BrokerConfig, ConsumerConfig, GroupProtocol, ProducerConfig, ReplicaSelector,
 };
+use faultline_protocol::ErrorCode;
+use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_scenario::{Action, ProcessAction, Role, Target, Variant, Workload, topology};
+use faultline_world::name::Name;
 
 use crate::Setting;
+use crate::state::limits::{Limit, Sign};
 
 /// A client that waits longer between its connections may not get through before the run ends.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -19,41 +23,47 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 /// The record of a small group fits into a batch of this size.
 const GROUP_RECORD_BYTES: u64 = 1_000;
 
-/// The setting that can keep a client from finishing in a cluster without faults, or `None` if its
-/// settings are sane.
-pub(crate) fn hostile_setting(variant: &Variant, workload: &Workload) -> Option<Setting> {
+/// A JoinGroup times out this long after `max.poll.interval.ms` (`JOIN_GROUP_TIMEOUT_LAPSE`).
+const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
+
+/// The trace has no event for a request that a consumer gives up, or for a backoff that still runs.
+const CLIENT_TIMEOUTS: Limit = Limit { setting: Setting::ClientTimeouts, sign: Sign::Unseen };
+
+/// The limits that can keep a client from finishing in a cluster without faults.
+pub(crate) fn limits(variant: &Variant, workload: &Workload) -> Vec<Limit> {
     let cluster = &variant.cluster;
     let brokers = &variant.cluster.config;
     let latencies =
         cluster.links.iter().filter_map(|link| link.latency).map(|latency| latency.slow());
     let round_trip = latencies.fold(cluster.link.latency.slow(), Duration::max) * 2;
 
-    let own = match &workload.role {
+    let mut limits = match &workload.role {
         Role::Producer { config, .. } => {
             let gives_up = may_never_get_response(
                 config.request_timeout,
                 config.reconnect_backoff,
                 round_trip,
             );
-            if gives_up { Some(Setting::ClientTimeouts) } else { None }
+            if gives_up { vec![CLIENT_TIMEOUTS] } else { Vec::new() }
         }
         Role::Consumer { config, .. }
         | Role::GroupMember { config, .. }
         | Role::ShareMember { config, .. } => {
-            hostile_to_consumer(variant, workload, config, round_trip)
+            limits_of_consumer(variant, workload, config, round_trip)
         }
         Role::Program { .. } => {
-            hostile_to_consumer(variant, workload, &ConsumerConfig::default(), round_trip)
+            limits_of_consumer(variant, workload, &ConsumerConfig::default(), round_trip)
         }
-        Role::Command { .. } | Role::Companion { .. } => None,
+        Role::Command { .. } | Role::Companion { .. } => Vec::new(),
     };
 
     let may_expire =
         workload.transactional_id().is_some() && brokers.transactions.id_expiration < IDLE_MAX;
-    if own.is_none() && may_expire {
-        return Some(Setting::TransactionalIdExpired);
+    if may_expire {
+        let sign = Sign::Error(ErrorCode::InvalidProducerIdMapping);
+        limits.push(Limit { setting: Setting::TransactionalIdExpired, sign });
     }
-    own
+    limits
 }
 
 /// The time until a client's first response. Connecting, ApiVersions and the request each take one
@@ -67,46 +77,83 @@ fn may_never_get_response(timeout: Duration, backoff: Duration, round_trip: Dura
     timeout <= first_response_time(round_trip) || backoff > BACKOFF_MAX
 }
 
-fn hostile_to_consumer(
+fn limits_of_consumer(
     variant: &Variant,
     workload: &Workload,
     config: &ConsumerConfig,
     round_trip: Duration,
-) -> Option<Setting> {
+) -> Vec<Limit> {
     let brokers = &variant.cluster.config;
-    let membership = workload.membership();
+    let mut limits = Vec::new();
 
     // The broker's wait and the transfer of a full response use up a part of the request timeout.
     let held = if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
     let transfer = largest_fetch_time(variant, workload, config).unwrap_or(Duration::ZERO);
     let timeout = config.request_timeout.saturating_sub(held + transfer);
-    if may_never_get_response(timeout, config.reconnect_backoff, round_trip)
-        || (membership.is_some() && backs_off_beyond_session(brokers, config, round_trip))
-    {
-        return Some(Setting::ClientTimeouts);
+    if may_never_get_response(timeout, config.reconnect_backoff, round_trip) {
+        limits.push(CLIENT_TIMEOUTS);
     }
 
     let reads_followers =
         brokers.replica_selector != ReplicaSelector::Leader && !config.client_rack.is_empty();
     if reads_followers && do_idle_followers_time_out(brokers, round_trip) {
-        return Some(Setting::FetcherTimeouts);
+        limits.push(Limit { setting: Setting::FetcherTimeouts, sign: Sign::ReferredToFollower });
     }
 
-    let membership = membership?;
-    if may_be_rejected(variant, config) {
-        return Some(Setting::MemberRejected);
+    let Some(membership) = workload.membership() else { return limits };
+    limits.extend(limits_of_member(variant, config, round_trip));
+
+    let output =
+        variant.topics.iter().find(|topic| Some(&topic.name) == membership.output.as_ref());
+    if let Some(output) = output {
+        let segment_bytes = output.effective_config(brokers).log.segment_bytes as usize;
+        if segment_bytes < ProducerConfig::default().batch_size {
+            let topic = Name::of(&output.name);
+            let sign = Sign::WriteRejected { topic, error: ErrorCode::RecordListTooLarge };
+            limits.push(Limit { setting: Setting::BatchTooLarge, sign });
+        }
     }
-    if may_never_form(variant, config) || may_expire_while_joining(variant, config, round_trip) {
-        return Some(Setting::CoordinatorLimits);
+    limits
+}
+
+/// The limits that can keep a member out of its group.
+fn limits_of_member(
+    variant: &Variant,
+    member: &ConsumerConfig,
+    round_trip: Duration,
+) -> Vec<Limit> {
+    let brokers = &variant.cluster.config;
+    let mut limits = Vec::new();
+    let mut add = |setting, sign| limits.push(Limit { setting, sign });
+
+    if backs_off_beyond_session(brokers, member, round_trip) {
+        add(Setting::ClientTimeouts, Sign::SessionExpired);
     }
 
-    let output = membership.output.as_ref()?;
-    let output = variant.topics.iter().find(|topic| topic.name == *output)?;
-    let segment_bytes = output.effective_config(brokers).log.segment_bytes as usize;
-    if segment_bytes < ProducerConfig::default().batch_size {
-        return Some(Setting::BatchTooLarge);
+    for broker in broker_configs(variant) {
+        if let Some(error) = rejection(&broker, member) {
+            add(Setting::MemberRejected, Sign::Error(error));
+        }
+        if limits_group_size(&broker) {
+            add(Setting::MemberRejected, Sign::Error(ErrorCode::GroupMaxSizeReached));
+        }
     }
-    None
+
+    if do_group_writes_time_out(variant) {
+        add(Setting::CoordinatorLimits, Sign::Unseen);
+    }
+    if brokers.log.max_message_bytes < GROUP_RECORD_BYTES {
+        let topic = Name::of(OFFSETS_TOPIC);
+        let sign = Sign::WriteRejected { topic, error: ErrorCode::MessageTooLarge };
+        add(Setting::CoordinatorLimits, sign);
+    }
+    if does_first_join_time_out(brokers, member) {
+        add(Setting::CoordinatorLimits, Sign::RebalanceBegun);
+    }
+    if may_expire_while_joining(variant, member, round_trip) {
+        add(Setting::CoordinatorLimits, Sign::SessionExpired);
+    }
+    limits
 }
 
 /// Whether a follower's connection closes before the leader responds to a fetch without records.
@@ -166,9 +213,21 @@ fn lowest_bandwidth(variant: &Variant, client: &Workload) -> Option<u64> {
     brokers.into_iter().filter_map(|broker| link_from(broker).bandwidth).min()
 }
 
-/// Whether the settings of the brokers may keep a coordinator from ever storing the generation of a
-/// member.
+/// Whether the settings of the brokers may keep a member from forming a group of its own.
 pub fn may_never_form(variant: &Variant, member: &ConsumerConfig) -> bool {
+    let brokers = &variant.cluster.config;
+    do_group_writes_time_out(variant)
+        || brokers.log.max_message_bytes < GROUP_RECORD_BYTES
+        || does_first_join_time_out(brokers, member)
+        || broker_configs(variant).iter().any(|broker| rejection(broker, member).is_some())
+}
+
+fn does_first_join_time_out(brokers: &BrokerConfig, member: &ConsumerConfig) -> bool {
+    brokers.groups.initial_rebalance_delay >= member.max_poll_interval + JOIN_TIMEOUT_LAPSE
+}
+
+/// Whether a coordinator's write takes longer than `offsets.commit.timeout.ms`.
+fn do_group_writes_time_out(variant: &Variant) -> bool {
     let brokers = &variant.cluster.config;
     let groups = &variant.cluster.config.groups;
     let held = if brokers.replica_fetch_min_bytes > 1 {
@@ -180,8 +239,6 @@ pub fn may_never_form(variant: &Variant, member: &ConsumerConfig) -> bool {
     // The leader and then its followers may flush.
     let write_time = held + variant.cluster.disk.fsync * 2;
     write_time >= groups.offsets_commit_timeout
-        || brokers.log.max_message_bytes < GROUP_RECORD_BYTES
-        || groups.initial_rebalance_delay >= member.max_poll_interval
 }
 
 /// Whether a session may end before the member's join is committed. With a tiny
@@ -203,9 +260,9 @@ fn may_expire_while_joining(
         && session <= round_trip * 2 * members
 }
 
-/// Whether a broker may reject a member, with its first settings or with those of a scheduled
-/// restart.
-pub fn may_be_rejected(variant: &Variant, member: &ConsumerConfig) -> bool {
+/// The first settings of the brokers, and those of each scheduled restart.
+fn broker_configs(variant: &Variant) -> Vec<BrokerConfig> {
+    let mut configs = vec![variant.cluster.config.clone()];
     for fault in &variant.faults {
         let Action::Process(ProcessAction::Restart { config: changes }) = &fault.action else {
             continue;
@@ -215,33 +272,33 @@ pub fn may_be_rejected(variant: &Variant, member: &ConsumerConfig) -> bool {
         for (key, value) in changes {
             restarted.set(key, value).expect("checked when the scenario was read");
         }
-        if may_reject(&restarted, member) {
-            return true;
-        }
+        configs.push(restarted);
     }
-    may_reject(&variant.cluster.config, member)
+    configs
 }
 
-fn may_reject(broker: &BrokerConfig, member: &ConsumerConfig) -> bool {
-    let groups = &broker.groups;
-
-    // Members that have crashed or missed a response count too, so any limit of the size can be
-    // reached.
+/// Members that have crashed or missed a response count too, so any limit of the size can be
+/// reached.
+fn limits_group_size(broker: &BrokerConfig) -> bool {
     let defaults = BrokerConfig::default().groups;
-    if groups.max_size < defaults.max_size || groups.consumer_max_size < defaults.consumer_max_size
-    {
-        return true;
-    }
+    broker.groups.max_size < defaults.max_size
+        || broker.groups.consumer_max_size < defaults.consumer_max_size
+}
 
+/// The error with which a broker rejects the settings of a member.
+fn rejection(broker: &BrokerConfig, member: &ConsumerConfig) -> Option<ErrorCode> {
+    let groups = &broker.groups;
     match member.group_protocol {
         GroupProtocol::Classic => {
             let allowed = groups.min_session_timeout..=groups.max_session_timeout;
-            !allowed.contains(&member.session_timeout)
+            let is_allowed = allowed.contains(&member.session_timeout);
+            if is_allowed { None } else { Some(ErrorCode::InvalidSessionTimeout) }
         }
-        GroupProtocol::Consumer => member
-            .group_remote_assignor
-            .assignor()
-            .is_some_and(|wanted| !groups.consumer_assignors.assignors().contains(&wanted)),
+        GroupProtocol::Consumer => {
+            let wanted = member.group_remote_assignor.assignor()?;
+            let is_known = groups.consumer_assignors.assignors().contains(&wanted);
+            if is_known { None } else { Some(ErrorCode::UnsupportedAssignor) }
+        }
     }
 }
 
@@ -258,7 +315,7 @@ mod tests {
              [[workload]]\nkind = 'consume'\ntopic = 't'\n"
         );
         let variant = &faultline_scenario::parse("links", "", &text).unwrap().variants[0];
-        hostile_setting(variant, &variant.workloads[1]).is_none()
+        limits(variant, &variant.workloads[1]).is_empty()
     }
 
     #[test]

@@ -80,9 +80,7 @@ impl Plan {
         let timeout_max = variant.cluster.config.transactions.timeout_max;
         Some(Plan {
             partitions,
-            has_groups: works(OFFSETS_TOPIC)
-                && !sanity::may_be_rejected(variant, &member)
-                && !sanity::may_never_form(variant, &member),
+            has_groups: works(OFFSETS_TOPIC) && !sanity::may_never_form(variant, &member),
             has_transactions: works(TRANSACTION_TOPIC)
                 && ProducerConfig::default().transaction_timeout <= timeout_max,
         })

@@ -79,7 +79,7 @@ pub(crate) struct Send {
 pub(crate) struct Attempt {
     pub crc: u32,
     pub index: u32,
-    broker: BrokerId,
+    pub broker: BrokerId,
 }
 
 /// A leader has appended a batch.

@@ -126,6 +126,7 @@ rules! {
     UndueError: producers::undue_error,
     NotBumped: transactions::not_bumped,
     StaleCommit: groups::stale_commit,
+    HandoverRepeat: groups::handover_repeat,
     MirrorOrder: mirror::order,
     MirrorOffsetAhead: mirror::offset_ahead,
     MirrorOffsetBeyondEnd: mirror::offset_beyond_end,

@@ -1,6 +1,6 @@
 //! The brokers' processes, and their registrations with the controller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::BrokerEpoch;
 use faultline_protocol::observe::{BrokerEvent, ControllerEvent};
@@ -21,6 +21,8 @@ pub(crate) struct Brokers {
     unchecked_since: Option<Time>,
     /// The brokers that registered at that time without an orderly shutdown.
     pub returned_uncleanly: Vec<BrokerId>,
+    /// The logs that the latest process of each broker has found at its start.
+    found_logs: BTreeMap<BrokerId, BTreeSet<TopicPartition>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -38,6 +40,7 @@ pub(crate) struct Broker {
     pub has_shut_down: bool,
     /// Only a restart brings a failed log directory back.
     pub has_failed_dir: bool,
+    last_dir_failure: Option<Moment>,
 }
 
 impl Brokers {
@@ -126,6 +129,26 @@ impl ClusterState {
         known.own_epoch = None;
         known.has_failed_dir = false;
         self.note_registration(broker);
+
+        self.brokers.found_logs.remove(&broker);
+        self.ledger.end(self.now, Progress, Subject::Broker(broker), Cause::UntrustedDisk);
+    }
+
+    /// If a directory fails just as a moved replica replaces its old log, both logs stay. The
+    /// broker then cannot start until an operator has deleted one (`LogManager.loadLog`).
+    pub(super) fn note_found_log(&mut self, broker: BrokerId, id: TopicPartition) {
+        let known = self.brokers.get(broker);
+        let Some(failure) = known.last_dir_failure else { return };
+        if known.own_epoch.is_some() || !self.settings.has_moved_replica(id, broker) {
+            return;
+        }
+
+        let is_first = self.brokers.found_logs.entry(broker).or_default().insert(id);
+        if !is_first {
+            Mark::LogInTwoDirectories.hit();
+            let failure = Allowance::of_event(failure, Cause::UntrustedDisk);
+            self.ledger.follow(self.now, Progress, Subject::Broker(broker), failure).lasting();
+        }
     }
 
     pub(super) fn stopped(&mut self, machine: Name, power_lost: bool) {
@@ -169,7 +192,10 @@ impl ClusterState {
                 known.has_shut_down = false;
                 self.note_registration(broker);
             }
-            BrokerEvent::Recovering { .. } | BrokerEvent::TopicRejected { .. } => {}
+            BrokerEvent::Recovering { .. } => {}
+            BrokerEvent::TopicRejected { topic, .. } => {
+                self.limits.rejected_topics.entry(Name::of(topic)).or_insert(self.now);
+            }
             BrokerEvent::CleanShutdown => {
                 known.has_shut_down = true;
                 for replica in self.replicas_of(broker) {
@@ -178,6 +204,7 @@ impl ClusterState {
             }
             BrokerEvent::LogDirFailed { .. } => {
                 known.has_failed_dir = true;
+                known.last_dir_failure = Some(self.now);
             }
         }
     }

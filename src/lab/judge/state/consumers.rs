@@ -7,12 +7,14 @@ use faultline_trace::Handling;
 use faultline_trace::history::History;
 
 use super::groups::{CoordinatorEpoch, Downgrade, MemberAction};
+use super::limits::Sign;
 use crate::rules::groups::{consumer_position, offset_rewind, skipped_record, unowned_too_long};
 use crate::rules::prelude::*;
 
 impl ClusterState {
     pub(super) fn observe_group(&mut self, broker: BrokerId, group: &str, event: &GroupEvent) {
         let subject = Subject::Group(Name::of(group));
+
         match *event {
             GroupEvent::Deleted => {
                 let members =
@@ -67,9 +69,13 @@ impl ClusterState {
             }
             GroupEvent::Rebalance { reason: RebalanceReason::SessionExpired, ref client }
             | GroupEvent::Removed { reason: RebalanceReason::SessionExpired, ref client } => {
+                self.note_sign_in_group(Sign::SessionExpired, group);
                 self.groups.evicted.entry(Name::of(group)).or_default().insert(client.clone());
             }
             GroupEvent::Rebalance { reason, ref client } => {
+                if reason == RebalanceReason::Joined {
+                    self.note_sign_in_group(Sign::RebalanceBegun, group);
+                }
                 self.groups.evicted.remove(&Name::of(group));
                 if let Some(member) = self.decisions.members.get_mut(&Name::of(client)) {
                     member.is_admitted |= reason == RebalanceReason::Joined;
@@ -478,6 +484,8 @@ impl ClusterState {
         offset: Offset,
     ) {
         self.now.at = at;
+        self.check_handover(who, *partition, offset);
+
         let is_mixed = self.settings.brokers.groups.accepts_earlier_epochs
             && self.settings.client_is(Name::of(member), |client| !client.uses_consumer_protocol)
             && self

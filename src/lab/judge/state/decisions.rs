@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use faultline_protocol::detail::{Decision, Detail, PositionStep, Registration, Trigger};
-use faultline_protocol::{BrokerEpoch, Placement};
+use faultline_protocol::{BrokerEpoch, ErrorCode, Placement};
 
 use crate::rules::controller::{broker_change, partition_change};
 use crate::rules::groups::consumer_position::{self, Position, Wrong};
@@ -94,6 +94,7 @@ impl ClusterState {
                 );
             }
             Detail::ProducerFailed { transactional_id: id, producer_id, producer_epoch, error } => {
+                self.note_error(machine, ErrorCode::try_from_code(error));
                 let breach = undue_error::check_producer(
                     self,
                     machine,
@@ -131,6 +132,7 @@ impl ClusterState {
                 }
             }
             Detail::MemberFailed { error } => {
+                self.note_error(machine, ErrorCode::try_from_code(error));
                 self.report(
                     Subject::Client(machine),
                     undue_error::check_member(self, machine, error),
@@ -142,8 +144,16 @@ impl ClusterState {
     fn position_changed(&mut self, consumer: Name, partition: TopicPartition, step: PositionStep) {
         let position = self.decisions.positions.entry((consumer, partition.plain()));
         let mut wrong = position.or_insert(Position::UNKNOWN).check(step);
-        if let PositionStep::Placed { offset, by: Placement::Committed, .. } = step {
-            wrong = consumer_position::check_start(self, consumer, partition, offset);
+        if let PositionStep::Placed { offset, by, .. } = step {
+            match by {
+                Placement::Committed => {
+                    wrong = consumer_position::check_start(self, consumer, partition, offset);
+                }
+                Placement::Latest | Placement::Sought | Placement::Reset => {
+                    self.note_jump(consumer, partition, offset)
+                }
+                Placement::Earliest => {}
+            }
         }
         let Some(wrong) = wrong else { return };
 

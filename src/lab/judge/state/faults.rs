@@ -107,7 +107,7 @@ impl ClusterState {
             .all(|known| self.settings.actions[known.fault].changes_topics())
     }
 
-    /// Whether a client has sane settings, and no fault so far has touched it, its group or a
+    /// Whether a client has reached no limit, and no fault so far has touched it, its group or a
     /// server.
     pub(crate) fn is_undisturbed(&self, name: Name) -> bool {
         let client = &self.settings.clients[&name];
@@ -115,7 +115,7 @@ impl ClusterState {
             *other == name
                 || (client.group.is_some() && self.settings.clients[other].group == client.group)
         };
-        client.hostile_setting.is_none()
+        !self.has_reached_limit(name)
             && !self.faults.has_touched(self.now.at, Duration::MAX, is_related)
     }
 

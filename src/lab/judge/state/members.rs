@@ -14,7 +14,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::ClusterState;
-use super::groups::DeliveryGuarantee;
+use super::groups::{DeliveryGuarantee, Holdup, Pace};
 
 /// A run does not wait for a member that pauses for longer than this.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -59,6 +59,8 @@ pub enum MemberDetail<'a> {
     Dropped { partition: TopicPartition, offset: Offset },
     /// It has no polled records left.
     Idle,
+    /// It has finished its work, and begins to close its consumer.
+    Stops,
     /// It ends, and will start again.
     AwaitsRestart,
 }
@@ -68,8 +70,8 @@ pub enum MemberDetail<'a> {
 pub struct MemberSettings<'a> {
     pub membership: &'a Membership,
     pub config: &'a ConsumerConfig,
-    /// Idle connections are dropped or closed sooner than a rebalance may take.
-    pub loses_idle_connections: bool,
+    /// The time after which an idle connection is dropped or closed.
+    pub idle_limit: Option<Duration>,
 }
 
 impl ClusterState {
@@ -78,6 +80,7 @@ impl ClusterState {
     pub fn apply_member(&mut self, at: Time, member: Name, detail: MemberDetail<'_>) -> bool {
         let group = self.settings.clients[&member].group.expect("a member has a group");
         let who = (group.as_str(), member.as_str());
+        self.follow_handover_detail(member, &detail);
 
         match detail {
             MemberDetail::Subscribed { partitions, settings } => {
@@ -87,6 +90,7 @@ impl ClusterState {
                     settings.guarantee(),
                     settings.keeps_place(),
                 );
+                self.groups.set_pace(who, settings.pace());
             }
             MemberDetail::Joined { generation, id, coordinator, asked_at } => {
                 let epoch = coordinator.and_then(|broker| self.coordinator_epoch(&group, broker));
@@ -111,6 +115,7 @@ impl ClusterState {
                     self.began(at, who, generation, &partition, offsets.start);
                 }
                 self.groups.began_work(who, (partition, offsets.start.0..=offsets.end.0 - 1));
+                self.groups.note_holdup(who, Holdup::Work);
                 return self.groups.has_ended();
             }
             MemberDetail::Reached { partition, position } => {
@@ -140,15 +145,17 @@ impl ClusterState {
                 self.groups.finished_work(who);
                 return self.groups.has_ended();
             }
+            MemberDetail::Stops => {}
             MemberDetail::AwaitsRestart => self.groups.expect_restart(who),
         }
         false
     }
 
-    /// Applies a processed record, a commit or an end, if the machine is a member.
+    /// Applies a processed record, a commit, a wait or an end, if the machine is a member.
     #[inline]
     pub(super) fn follow_member(&mut self, event: &TraceEvent) {
         let member = event.machine;
+
         match event.what {
             TraceKind::Processed { partition, offset, value } => {
                 let Some(group) = self.group_of(member) else { return };
@@ -170,7 +177,22 @@ impl ClusterState {
                 let Some(group) = self.group_of(member) else { return };
                 self.member_ended(event.at, (&group, &member));
             }
+            TraceKind::Member(MemberEvent::PollOverdue) => {
+                self.held_up(member, Holdup::PollOverdue)
+            }
+            TraceKind::Member(MemberEvent::Paused { ref partitions }) if !partitions.is_empty() => {
+                self.held_up(member, Holdup::Pause)
+            }
+            TraceKind::Waited { partition: None, since, .. } => {
+                self.held_up(member, Holdup::Wait(event.at.since(since)))
+            }
             _ => {}
+        }
+    }
+
+    fn held_up(&mut self, member: Name, holdup: Holdup) {
+        if let Some(group) = self.group_of(member) {
+            self.groups.note_holdup((&group, &member), holdup);
         }
     }
 
@@ -182,22 +204,14 @@ impl ClusterState {
 impl MemberSettings<'_> {
     fn guarantee(&self) -> DeliveryGuarantee {
         let Membership { seek, output, .. } = self.membership;
-        let record_time_max = self.membership.processing + self.membership.processing_spread;
-        let poll_time_max = record_time_max
-            .saturating_mul(u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX));
         let commits_too_much = self.may_commit_unprocessed();
 
         let passes_over = seek.is_some_and(|seek| seek.to != SeekTo::Beginning);
         let reads_all = self.config.auto_offset_reset == OffsetReset::Earliest && !passes_over;
-        let loses_session = self.config.client.heartbeats == Heartbeats::BetweenRecords
-            && poll_time_max + self.config.heartbeat_interval >= self.config.session_timeout;
-        let stays_paused = self.membership.pause.is_some_and(|pause| pause.lasts > PAUSE_MAX);
 
         DeliveryGuarantee {
-            keeps_up: !stays_paused
-                && !self.loses_idle_connections
-                && poll_time_max < self.config.max_poll_interval
-                && !loses_session,
+            // A short limit can strike between two heartbeats, which no event shows.
+            keeps_up: self.idle_limit().is_none_or(|limit| limit > self.config.session_timeout),
             is_at_least_once: reads_all && !commits_too_much,
             // A member that writes continues to the end, because the final read waits for its
             // records.
@@ -207,13 +221,43 @@ impl MemberSettings<'_> {
             },
             rebalance_max: self.config.session_timeout
                 + self.config.heartbeat_interval * 2
-                + poll_time_max
+                + self.poll_time_max()
                 + Duration::from_secs(10),
             metadata_age: match self.config.group_protocol {
                 GroupProtocol::Classic => self.config.metadata_max_age,
                 GroupProtocol::Consumer => Duration::ZERO,
             },
         }
+    }
+
+    fn pace(&self) -> Pace {
+        let mut allowed = self.config.max_poll_interval;
+        if self.config.client.heartbeats == Heartbeats::BetweenRecords {
+            let session = self.config.session_timeout;
+            allowed = allowed.min(session.saturating_sub(self.config.heartbeat_interval));
+        }
+
+        let records = allowed.as_nanos().div_ceil(self.record_time_max().as_nanos().max(1));
+        Pace {
+            overload: if self.poll_time_max() >= allowed { Some(records as u64) } else { None },
+            has_long_pause: self.membership.pause.is_some_and(|pause| pause.lasts > PAUSE_MAX),
+            idle_limit: self.idle_limit(),
+        }
+    }
+
+    /// The limit for idle connections, if a rebalance may take longer. Every JoinGroup response can
+    /// then get lost.
+    fn idle_limit(&self) -> Option<Duration> {
+        self.idle_limit.filter(|limit| *limit < self.config.max_poll_interval)
+    }
+
+    fn record_time_max(&self) -> Duration {
+        self.membership.processing + self.membership.processing_spread
+    }
+
+    fn poll_time_max(&self) -> Duration {
+        let records = u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX);
+        self.record_time_max().saturating_mul(records)
     }
 
     /// Whether a commit can pass a record that is not processed yet.

@@ -24,7 +24,9 @@ pub(crate) mod decisions;
 mod disks;
 pub(crate) mod faults;
 pub mod groups;
+pub(crate) mod handovers;
 pub(crate) mod journal;
+pub(crate) mod limits;
 pub mod members;
 pub(crate) mod mirror;
 pub(crate) mod partition;
@@ -72,6 +74,8 @@ pub struct ClusterState {
     raft: raft::Raft,
     pub(crate) decisions: decisions::Decisions,
     pub groups: groups::Groups,
+    handovers: handovers::Handovers,
+    limits: limits::Limits,
     pub(crate) shares: shares::Shares,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) clocks: clocks::Clocks,
@@ -139,6 +143,7 @@ impl ClusterState {
         self.now = Moment { event: id, at: event.at };
 
         self.journal.apply(self.now, event);
+        self.follow_handover_event(event);
         self.quorum.note_for_resignations(event);
         if self.mirror.is_some() {
             self.follow_mirror(event);
@@ -149,6 +154,7 @@ impl ClusterState {
     #[inline]
     fn dispatch(&mut self, event: &TraceEvent) {
         let machine = event.machine;
+
         match &event.what {
             TraceKind::Observed(observation) => self.observe(machine, observation),
             TraceKind::Sent { partition, value } => {
@@ -162,7 +168,10 @@ impl ClusterState {
                 self.check_timeout(machine, *partition, *crc, *error);
                 self.batch_retried(*partition, *crc, *error);
             }
-            TraceKind::Failed { .. } => self.producer_gave_up(machine),
+            TraceKind::Failed { error, .. } => {
+                self.note_error(machine, error.code());
+                self.producer_gave_up(machine)
+            }
             TraceKind::Unknown { partition, value, .. } => {
                 self.outcome_unknown(machine, *partition, *value)
             }

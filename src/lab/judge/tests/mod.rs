@@ -4,6 +4,7 @@
 
 mod groups;
 mod losses;
+mod member_steps;
 mod replication;
 mod scripts;
 mod steps;

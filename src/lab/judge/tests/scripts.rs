@@ -34,6 +34,7 @@ macro_rules! subjects {
 
 subjects!(
     controller,
+    excuses,
     groups,
     losses,
     producers,

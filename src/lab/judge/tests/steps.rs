@@ -9,28 +9,19 @@ use faultline_protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, Placement, ResetReason,
 };
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Rebalance, Value};
-use faultline_trace::{Handling, MemberEvent, Phase, TraceKind, TransactionCall, machine_of};
+use faultline_trace::{Phase, TraceKind, TransactionCall, machine_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::story::{FAULTS, Step, Story, Verdict};
 use crate::breach::Breach;
 use crate::check::Anomaly;
-use crate::state::groups::DeliveryGuarantee;
 use crate::state::members::MemberDetail;
 use crate::state::partition::Replica;
 use crate::{Judge, check};
 
 const HEALTHY: &str =
     "elect 1/0 123; p1 sends a b; b123 appends a@0 b@1; b1 hw 2; p1 acked a@0 b@1";
-
-const GUARANTEE: DeliveryGuarantee = DeliveryGuarantee {
-    keeps_up: true,
-    is_at_least_once: true,
-    reaches_end: true,
-    rebalance_max: Duration::from_secs(60),
-    metadata_age: Duration::from_secs(300),
-};
 
 impl Story {
     /// Returns the rulings on anomalies, if the step asks for them.
@@ -77,7 +68,7 @@ impl Story {
             .collect()
     }
 
-    fn observe(&mut self, machine: &str, observation: Observation) {
+    pub(super) fn observe(&mut self, machine: &str, observation: Observation) {
         self.push(machine, TraceKind::Observed(observation));
     }
 
@@ -147,7 +138,8 @@ impl Story {
         if matches!(
             step.words[..],
             ["check", "whole" | "readable" | "owners" | "positions" | "shares", ..]
-        ) {
+        ) && !step.has("at-once")
+        {
             self.now += crate::progress::RECOVERY;
         }
 
@@ -213,8 +205,8 @@ impl Story {
                 self.state.violate(now, id, Breach::Unreadable { seconds: 600 });
             }
             ["check", "markers"] => self.state.check_markers(now),
-            ["check", "owners"] => self.state.check_groups(now, false, true),
-            ["check", "positions"] => self.state.check_groups(now, true, false),
+            ["check", "owners", ..] => self.state.check_groups(now, false, true),
+            ["check", "positions", ..] => self.state.check_groups(now, true, false),
             ["check", "skips"] => self.state.check_skips(&self.history),
             ["check", "resignations"] => self.state.check_resignations(&self.variant),
             ["group", ..] => self.of_group_coordinator(step),
@@ -327,6 +319,15 @@ impl Story {
                     largest: None,
                 }),
             ),
+            "cannot-create" => {
+                let rejected = BrokerEvent::TopicRejected {
+                    topic: id.topic.to_string(),
+                    error_code: ErrorCode::InvalidReplicationFactor.code(),
+                    replicas: 5,
+                    brokers: 4,
+                };
+                self.observe(&machine, Observation::Broker(rejected));
+            }
             "registered" => self.observe(&machine, registered(step.at(2))),
             "holds-corrupt" => self.state.violate(
                 self.now,
@@ -336,7 +337,7 @@ impl Story {
             "leads" | "follows" | "views" | "hw" | "stops-fetching" => {
                 self.of_replica(broker, step)
             }
-            "acks" | "serves" | "refers" | "ends-at" | "rejects" | "oversleeps" => {
+            "acks" | "serves" | "refers" | "ends-at" | "rejects" | "oversleeps" | "refuses" => {
                 self.observe(&machine, Observation::Response(id, response(step)));
             }
             "marks" => {
@@ -642,7 +643,7 @@ impl Story {
                 crc: crc(letters),
                 values: values.collect(),
                 attempt: 1,
-                broker: BrokerId(1),
+                broker: BrokerId(step.option("to").unwrap_or(1)),
                 restated: verb == "renumbers",
             };
             self.push(client, batch);
@@ -682,7 +683,7 @@ impl Story {
         let group = self.state.settings.clients[&consumer].group;
         match step.words[1] {
             "starts" => {}
-            "sends" | "succeeded" => self.of_producer(client, process, step),
+            "sends" | "succeeded" | "unknown" => self.of_producer(client, process, step),
             "polls" => {
                 let polled =
                     records(step).map(|(value, offset)| (Some(offset), value.into())).collect();
@@ -741,102 +742,6 @@ impl Story {
                 Breach::ConsumerBehind { consumer, position: Offset(step.at(2)) },
             ),
             _ => self.of_member((&group.expect("a member"), client), step),
-        }
-    }
-
-    fn tell_detail(&mut self, member: &str, detail: MemberDetail<'_>) {
-        self.state.apply_member(self.now, Name::of(member), detail);
-    }
-
-    fn of_member(&mut self, who: (&str, &str), step: &Step) {
-        let id = step.partition();
-        let now = self.now;
-        let group = who.0;
-        let state = &mut self.state;
-        match step.words[1] {
-            "subscribes" => state.groups.add_member(who, &[id], GUARANTEE, step.has("cooperative")),
-            "joins" => {
-                let membership = step.option("as").unwrap_or(who.1.to_owned());
-                let epoch = LeaderEpoch(step.option("epoch").unwrap_or(0));
-                let coordinator = step.option("under").map(|broker| (BrokerId(broker), epoch));
-                state.groups.joined(who, step.at(2), &membership, coordinator, now);
-                self.push(who.1, TraceKind::Joined { generation: step.at(2) });
-            }
-            "join-fails" => self.observe(who.1, Observation::Detail(Detail::JoinInDoubt)),
-            "is-static" => {
-                let started = Detail::MemberStarted {
-                    group: Name::of(group),
-                    instance: Some(Name::of(who.1)),
-                };
-                self.observe(who.1, Observation::Detail(started));
-            }
-            "fails" => {
-                let mut errors = (-1..200).filter_map(ErrorCode::try_from_code);
-                let error = errors
-                    .find(|error| format!("{error:?}") == step.words[2])
-                    .expect("an error")
-                    .code();
-                self.observe(who.1, Observation::Detail(Detail::MemberFailed { error }));
-            }
-            "rejected" => self.tell_detail(who.1, MemberDetail::RejectedAsFull),
-            "stalls" => self
-                .tell_detail(who.1, MemberDetail::Stalls { partition: id, offset: Offset::ZERO }),
-            "stored" => self.tell_detail(who.1, MemberDetail::Synced { generation: step.at(2) }),
-            "owns" => self.tell_detail(
-                who.1,
-                MemberDetail::Assigned { partitions: &[id], generation: step.at(2) },
-            ),
-            "releases" => self.tell_detail(who.1, MemberDetail::Released { partitions: &[id] }),
-            "ends" => {
-                let ended = MemberEvent::Ended { closed: false, restarts: false };
-                self.push(who.1, TraceKind::Member(ended));
-            }
-            "begins" => {
-                let offset = Offset(step.option("offset").expect("an offset"));
-                self.tell_detail(
-                    who.1,
-                    MemberDetail::CommitsStart { partition: id, offset, generation: step.at(2) },
-                );
-            }
-            "resumes" => {
-                let epoch = LeaderEpoch::NONE;
-                let offset = Offset(step.at(2));
-                let by = faultline_protocol::Placement::Committed;
-                let placed = faultline_protocol::detail::PositionStep::Placed { epoch, offset, by };
-                self.observe(who.1, Observation::Detail(Detail::Position(id, placed)));
-            }
-            "processes" => {
-                for (value, offset) in records(step) {
-                    self.state.polled(who, id, Offset(offset)..Offset(offset + 1));
-                    self.push(
-                        who.1,
-                        TraceKind::Processed { partition: id.name, offset, value: Some(value) },
-                    );
-                }
-            }
-            verb @ ("skips" | "dead-letters" | "postpones" | "retries") => {
-                let then = match verb {
-                    "skips" => Handling::Skip,
-                    "dead-letters" => Handling::DeadLetter,
-                    "postpones" => Handling::RetryTopic,
-                    _ => Handling::Retry,
-                };
-                let failed = MemberEvent::ProcessingFailed {
-                    partition: id.name,
-                    offset: step.at(2),
-                    attempt: 1,
-                    then,
-                };
-                self.push(who.1, TraceKind::Member(failed));
-            }
-            "may-commit" => self.tell_detail(
-                who.1,
-                MemberDetail::CommitInDoubt { partition: id, offset: Offset(step.at(2)) },
-            ),
-            "commits" => {
-                self.push(who.1, TraceKind::Committed { partition: id.name, offset: step.at(2) });
-            }
-            _ => panic!("no such step: {:?}", step.words),
         }
     }
 }
@@ -927,6 +832,7 @@ fn response(step: &Step) -> ResponseEvent {
             ResponseEvent::ReferredTo { offset: Offset::ZERO, replica: BrokerId(step.at(2)) }
         }
         "ends-at" => ResponseEvent::LatestOffset { offset: offset() },
+        "refuses" => ResponseEvent::Refused { error_code: error_named(step.words[2]).code() },
         "oversleeps" => ResponseEvent::NotWoken,
         _ => ResponseEvent::OutOfSequence { crc: crc(step.words[2]) },
     }
@@ -965,8 +871,13 @@ fn batches(step: &Step) -> Vec<BatchInfo> {
 }
 
 /// Each record's value, which is the code of its letter, and its offset.
-fn records(step: &Step) -> impl Iterator<Item = (u64, i64)> {
+pub(super) fn records(step: &Step) -> impl Iterator<Item = (u64, i64)> {
     places(step).flat_map(|(letters, offset, _)| letters.bytes().map(u64::from).zip(offset..))
+}
+
+pub(super) fn error_named(name: &str) -> ErrorCode {
+    let mut errors = (-1..200).filter_map(ErrorCode::try_from_code);
+    errors.find(|error| format!("{error:?}") == name).expect("an error")
 }
 
 fn fault_index(name: &str) -> usize {

@@ -1,7 +1,7 @@
 //! Tells a story to a [`ClusterState`], and checks the rulings at each step.
 //!
 //! Most stories are in the files that `scripts.rs` loads. Steps end with a semicolon or with their
-//! line, and take a millisecond. `steps.rs` has all verbs.
+//! line, and take a millisecond. `steps.rs` and `member_steps.rs` have the verbs.
 //!
 //! ```text
 //! # Broker 1 leads orders-0 in epoch 0, with the ISR [1, 2, 3].
@@ -71,13 +71,14 @@ fault = [
     { at = "1s", do = "delay", from = "broker(1)", to = "broker(2)", by = "1ms" },
     { at = "1s", do = "clock-step", target = "broker(1)", by = "200h" },
     { at = "1s", do = "cancel-reassignment", target = "orders-0" },
+    { at = "1s", do = "move-replica", target = "orders-0", broker = 3, log-dir = 2 },
 ]
-cluster = { brokers = 5, racks = ["a", "a", "a", "a", "a"], <network>, config = { <cluster> } }
+cluster = { brokers = 5, log-dirs = 2, racks = ["a", "a", "a", "a", "a"], <network>, config = { <cluster> } }
 matrix = { <matrix> }
 "#;
 
 /// The names of the scenario's faults, in their order.
-pub const FAULTS: [&str; 16] = [
+pub const FAULTS: [&str; 17] = [
     "crash",
     "lie",
     "full",
@@ -94,6 +95,7 @@ pub const FAULTS: [&str; 16] = [
     "slight-delay",
     "clock-ahead",
     "cancel",
+    "move",
 ];
 
 const START: &str = r#"

@@ -41,9 +41,8 @@ pub(crate) struct MemberSpec {
     pub config: ConsumerConfig,
     /// The time at which the workloads began. A warm member starts before that.
     pub started_at: Option<Time>,
-    /// Idle connections are dropped or closed sooner than a rebalance may take, so every JoinGroup
-    /// response can get lost.
-    pub loses_idle_connections: bool,
+    /// The time after which an idle connection is dropped or closed.
+    pub idle_limit: Option<Duration>,
 }
 
 /// A call that the application makes on its consumer between two polls.
@@ -201,7 +200,7 @@ impl MemberProcess {
         let settings = MemberSettings {
             membership: &self.spec.membership,
             config: &self.spec.config,
-            loses_idle_connections: self.spec.loses_idle_connections,
+            idle_limit: self.spec.idle_limit,
         };
         self.report(now, MemberDetail::Subscribed { partitions: &names, settings });
 
@@ -596,6 +595,9 @@ impl MemberProcess {
         match kind {
             EndingKind::Crash => self.exit(now),
             EndingKind::Stop | EndingKind::Fail => {
+                if kind == EndingKind::Stop {
+                    self.report(now, MemberDetail::Stops);
+                }
                 self.consumer.close(now, net);
                 self.life.activity = Activity::Closing;
             }

@@ -202,7 +202,7 @@ impl Supervisor {
                     membership: membership.clone(),
                     config: ConsumerConfig { defects, ..config.clone() },
                     started_at,
-                    loses_idle_connections: self.loses_idle_connections(config),
+                    idle_limit: self.lowest_idle_limit(config),
                 };
                 self.cluster.add_workload(spec.name, *start, move |world, clients, recorder| {
                     MemberProcess::new(world, spec, clients, recorder)
@@ -211,8 +211,8 @@ impl Supervisor {
         }
     }
 
-    /// Whether a link or one of its ends may drop a member's connection between two polls.
-    fn loses_idle_connections(&self, config: &ConsumerConfig) -> bool {
+    /// The time after which a link or one of its ends drops a member's idle connection.
+    fn lowest_idle_limit(&self, config: &ConsumerConfig) -> Option<Duration> {
         let cluster = &self.variant.cluster;
         let mut limits = vec![
             idle_limit(config.connections_max_idle_ms),
@@ -221,7 +221,7 @@ impl Supervisor {
         ];
         limits.extend(cluster.links.iter().map(|link| link.forgets_idle));
 
-        limits.into_iter().flatten().any(|limit| limit < config.max_poll_interval)
+        limits.into_iter().flatten().min()
     }
 
     /// The number of our own producers that the scenario has before this one.

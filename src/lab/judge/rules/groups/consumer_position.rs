@@ -48,8 +48,8 @@ pub fn check_start(
 ) -> Option<Wrong> {
     let group = state.settings.clients.get(&member)?.group?;
     let deleted_at = state.groups.deleted_after_last_commit(&group, partition.plain())?;
-    let are_commits_seen = state.settings.members(group).all(|(_, client)| {
-        !client.is_command && client.transactional_id.is_none() && client.hostile_setting.is_none()
+    let are_commits_seen = state.settings.members(group).all(|(name, client)| {
+        !client.is_command && client.transactional_id.is_none() && !state.has_reached_limit(name)
     });
     let is_due = state.now.at.since(deleted_at) > DELETION_TAKES;
     if are_commits_seen && is_due && state.has_only_changed_topics() {

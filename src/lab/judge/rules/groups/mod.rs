@@ -2,6 +2,7 @@
 
 pub mod consumer_position;
 pub mod expired_in_rebalance;
+pub mod handover_repeat;
 pub mod offset_rewind;
 pub mod owned_twice;
 pub mod refused_join;

@@ -10,6 +10,7 @@ use faultline_trace::history::{EventType, Operation};
 use super::lost_write::invisible;
 use crate::check::{CommittedTooFar, Jump, TombstoneMissed};
 use crate::records::Log;
+use crate::rules::groups::handover_repeat;
 use crate::rules::prelude::*;
 
 /// Some consumers have passed records between the events `since` and `date`.
@@ -122,6 +123,10 @@ pub fn allowance(judge: &Judge, jump: &Jump) -> Option<Allowance> {
         return rebalance().or(why_skipped);
     }
 
+    if handover_repeat::is_broken_by(judge.state, consumers[0], log.id, after) {
+        return None;
+    }
+
     // A broker that has not heard of the deletion of a topic still serves it.
     let deletion = || judge.state.deletion(skip.log.id, skip.date);
     skip.moved(judge, after)
@@ -166,12 +171,21 @@ pub fn committed_too_far(judge: &Judge, case: &CommittedTooFar) -> Option<Allowa
     let consumers: Vec<Name> = settings.members(group).map(|(name, _)| name).collect();
     let skip = Skip::by(judge, judge.log(key)?, &consumers, judge.date_of(*operation));
 
-    let may_begin_at_end = settings.members(group).any(|(_, member)| member.may_begin_at_end);
-    let at_end = if may_begin_at_end { Some(Setting::BeganAtEnd.into()) } else { None };
-    if may_begin_at_end && handed.is_none() {
-        return at_end;
-    }
-
     let first_missed = Offset(handed.map_or(0, |handed| handed + 1));
-    skip.of_all(judge, first_missed, Offset(*committed)).or(at_end)
+    let committed = Offset(*committed);
+    let why_passed = |from| skip.of_all(judge, from, committed);
+    let start = judge.state.start_at_end(group, skip.log.id, skip.date);
+    let Some(start) = start.filter(|start| first_missed < start.offset) else {
+        return why_passed(first_missed);
+    };
+
+    // A start at the end explains only the records below it.
+    let has_passed_more = !skip.log.seen_in(start.offset, committed).is_empty();
+    if has_passed_more && why_passed(start.offset).is_none() {
+        return None;
+    }
+    if handed.is_none() {
+        return Some(start.allowance);
+    }
+    why_passed(first_missed).or(Some(start.allowance))
 }

@@ -69,8 +69,10 @@ fn why_overtaken(
     }
     let date = date?;
 
+    let in_flight = why_passed_in_flight(judge, log, earlier, later, date);
     for value in [earlier.value, later.value] {
-        let Some(why) = judge.suspension(Order, log, value, date) else { continue };
+        let suspension = judge.suspension(Order, log, value, date);
+        let Some(why) = suspension.or(in_flight) else { continue };
         let explains_pair = match why.cause() {
             // A new epoch repeats its batches in their order.
             Cause::NewProducerEpoch => earlier.producer_and_epoch() != later.producer_and_epoch(),
@@ -82,6 +84,33 @@ fn why_overtaken(
             Mark::SendStandsAtEarlierCopy.hit_if(why.event() > appended);
             return Some(why);
         }
+    }
+    None
+}
+
+/// One connection keeps the order of its requests. So without idempotence, a batch passes another
+/// only if one of them is retried, or if they go to different brokers.
+fn why_passed_in_flight(
+    judge: &Judge,
+    log: &Log,
+    earlier: &Placed,
+    later: &Placed,
+    date: EventId,
+) -> Option<Allowance> {
+    let passed = log.records.get(&earlier.value)?;
+    if !judge.state.settings.client_is(passed.sends.first()?.client, Client::may_overtake) {
+        return None;
+    }
+
+    for value in [earlier.value, later.value] {
+        if let Some(retry) = judge.named(NoDuplicates, log.id, value, date) {
+            return Some(retry.causing(Cause::RetryOvertaken));
+        }
+    }
+
+    let &Append { event, at, broker, .. } = later.append?;
+    if passed.attempts.iter().any(|attempt| attempt.broker != broker) {
+        return Some(Allowance::of_event(Moment { event, at }, Cause::RetryOvertaken));
     }
     None
 }

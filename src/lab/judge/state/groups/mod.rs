@@ -8,12 +8,14 @@
 //! - `ownership`: which member has which partition.
 //! - `commits`: the committed offsets, and where the next owner may begin.
 //! - `work`: the records that were polled, processed or skipped.
+//! - `pace`: whether a member has taken too long for its group.
 //! - `figures`: the totals for the report.
 
 mod commits;
 mod figures;
 mod membership;
 mod ownership;
+mod pace;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +29,7 @@ pub(crate) use self::commits::Rewind;
 use self::figures::Rebalancing;
 use self::membership::{Joined, Subscription};
 use self::ownership::{Owners, Suspicion};
+pub(crate) use self::pace::{Holdup, Pace};
 pub(crate) use self::work::Skipped;
 use crate::rules::prelude::*;
 
@@ -76,8 +79,7 @@ pub(super) enum MemberAction {
 /// The guarantees that follow from the settings of a group's applications.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct DeliveryGuarantee {
-    /// The records of a poll are processed within `max.poll.interval.ms`, so the group becomes
-    /// stable.
+    /// No member has taken too long so far, so the group becomes stable.
     pub keeps_up: bool,
     /// The group reads from the beginning, and commits no record before processing it.
     pub is_at_least_once: bool,
@@ -104,6 +106,8 @@ struct Group {
     /// The unprocessed records that hold up a member, by partition and offset.
     stalls: BTreeSet<(TopicPartition, i64)>,
     has_stalled: bool,
+    /// The members whose settings let them take too long.
+    paces: BTreeMap<String, Pace>,
     /// The static members that rebalance cooperatively.
     keep_places: BTreeSet<String>,
     /// The members that have stopped, and have not joined again.
@@ -170,6 +174,7 @@ impl Groups {
     /// still on purpose.
     pub fn has_slow_group(&self) -> bool {
         self.stable_groups().count() < self.groups.len()
+            || self.groups.values().any(|group| !group.paces.is_empty())
     }
 
     /// Notes that a group need not become stable or reach the end until it has processed this

@@ -129,6 +129,7 @@ impl ClusterState {
             suspension.over(log_start..log_end).lasting();
         }
 
+        self.note_found_log(broker, id);
         Mark::StrayLogLoaded.hit_if(!self.partitions[index].is_made());
         self.note_producers_reloaded(index, broker);
     }

@@ -1,11 +1,13 @@
 //! Checks a broker's responses to producers and consumers against the state of its partition.
 
+use faultline_protocol::ErrorCode;
 use faultline_protocol::observe::ResponseEvent;
 
 use crate::rules::prelude::*;
 use crate::rules::producers::{producer_sequence, sequence_refused, sequence_stuck};
 use crate::rules::replication::*;
 use crate::rules::storage::*;
+use crate::state::limits::Sign;
 
 impl ClusterState {
     pub(crate) fn observe_response(
@@ -36,8 +38,13 @@ impl ClusterState {
                 self.report(id, served_uncommitted::check(replica, to));
             }
             ResponseEvent::OutOfSequence { crc } => self.out_of_sequence(index, broker, crc),
-            ResponseEvent::Refused { .. } => {}
+            ResponseEvent::Refused { error_code } => {
+                if let Some(error) = ErrorCode::try_from_code(error_code) {
+                    self.note_sign(Sign::WriteRejected { topic: Name::of(&id.topic), error });
+                }
+            }
             ResponseEvent::ReferredTo { replica, .. } => {
+                self.note_sign(Sign::ReferredToFollower);
                 let (_, leader) = self.view(index, broker);
                 self.report(id, referred_outside_isr::check(leader, replica));
             }

@@ -4,10 +4,14 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use faultline_config::{Acks, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, Trait};
+use faultline_config::{
+    Acks, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, Stores, Trait,
+};
 use faultline_scenario::{CommitStyle, Role, SeekTo, Workload};
 
 use crate::rules::prelude::*;
+use crate::state::handovers::CommitDue;
+use crate::state::limits::Limit;
 
 /// The settings of one workload.
 #[derive(Default)]
@@ -26,6 +30,7 @@ pub(crate) struct Client {
     pub output: Option<String>,
     pub group: Option<Name>,
     pub commit: Option<CommitStyle>,
+    pub commit_due: CommitDue,
     pub uses_consumer_protocol: bool,
     pub is_static: bool,
     pub max_poll_interval: Duration,
@@ -38,8 +43,8 @@ pub(crate) struct Client {
     /// Its library keeps its offset after a change of leader, without asking whether the log was
     /// truncated.
     pub skips_validation: bool,
-    /// The setting by which it lacks the guarantee of progress.
-    pub hostile_setting: Option<Setting>,
+    /// The limits that can keep it from finishing.
+    pub limits: Vec<Limit>,
     /// It is a user's command, of which only the frames are known.
     pub is_command: bool,
 }
@@ -81,6 +86,7 @@ impl Client {
             output,
             group: membership.map(|membership| Name::of(&membership.group)),
             commit: membership.map(|membership| membership.commit),
+            commit_due: commit_due(&workload.role),
             uses_consumer_protocol: config.group_protocol == GroupProtocol::Consumer,
             is_static: config.group_instance_id.is_some(),
             max_poll_interval: config.max_poll_interval,
@@ -92,6 +98,11 @@ impl Client {
             skips_validation: !config.client.is(Trait::DetectsTruncation),
             ..Client::default()
         }
+    }
+
+    /// Whether one of its batches can pass another that is still in flight.
+    pub fn may_overtake(&self) -> bool {
+        self.has_several_in_flight && !self.is_idempotent
     }
 
     /// Notes the settings in a command's Produce request. If it has several producers, the weakest
@@ -111,5 +122,30 @@ impl Client {
     pub(super) fn note_age(&mut self, values: RangeInclusive<u64>, age: Duration) {
         self.backdated = self.backdated.max(age);
         self.ages.extend(values.map(|value| (value, age)));
+    }
+}
+
+/// When a member's application or its library commits all that it has polled.
+fn commit_due(role: &Role) -> CommitDue {
+    let Role::GroupMember { config, membership, .. } = role else { return CommitDue::Never };
+    let rebalances_while_working =
+        membership.queue.is_some() || config.client.is(Trait::RejoinsInBackground);
+    // The rule `duplicate` judges a member with an output.
+    if rebalances_while_working || membership.output.is_some() {
+        return CommitDue::Never;
+    }
+
+    let is_cooperative = config.group_protocol == GroupProtocol::Classic
+        && config.partition_assignment_strategy.is_cooperative();
+    match membership.commit {
+        CommitStyle::Checkpoint | CommitStyle::Transaction => CommitDue::Never,
+        CommitStyle::Automatic if !config.enable_auto_commit => CommitDue::Never,
+        CommitStyle::Automatic if config.stores() == Stores::EarlierPolls => CommitDue::Never,
+        // A cooperative member polls during a rebalance, and then revokes without another commit
+        // (`ConsumerCoordinator.onJoinComplete`).
+        CommitStyle::Automatic if is_cooperative => CommitDue::AtClose,
+        CommitStyle::Automatic | CommitStyle::Before | CommitStyle::After => {
+            CommitDue::AtRevocationAndClose
+        }
     }
 }

@@ -15,7 +15,7 @@ use faultline_trace::CommandEvent;
 use self::changes::{Change, Changes, Confirmed};
 pub(crate) use self::client::Client;
 use crate::rules::prelude::*;
-use crate::sanity::hostile_setting;
+use crate::sanity;
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const MIN_ISR: &str = "min.insync.replicas";
@@ -56,8 +56,8 @@ impl Settings {
     pub fn of(variant: &Variant) -> Settings {
         let cluster = &variant.cluster;
         let client = |workload: &Workload| {
-            let hostile_setting = hostile_setting(variant, workload);
-            (Name::of(workload.name()), Client { hostile_setting, ..Client::of(workload) })
+            let limits = sanity::limits(variant, workload);
+            (Name::of(workload.name()), Client { limits, ..Client::of(workload) })
         };
         let mut settings = Settings {
             brokers: cluster.config.clone(),
@@ -112,6 +112,14 @@ impl Settings {
         self.started.iter().any(|action| {
             matches!(action, Action::Admin(AdminAction::CancelReassignment { of })
                 if *of == **partition.topic || *of == *partition.plain().name)
+        })
+    }
+
+    /// Whether an operator has asked a broker to move a replica to another log directory.
+    pub fn has_moved_replica(&self, partition: TopicPartition, on: BrokerId) -> bool {
+        self.started.iter().any(|action| {
+            matches!(action, Action::Admin(AdminAction::MoveReplica { of, broker, .. })
+                if partition.is_of(of) && i64::from(*broker) == i64::from(on.0))
         })
     }
 
