@@ -242,7 +242,10 @@ impl ClusterState {
                     .inspect(|_| Mark::GroupAwaitsPendingOffsets.hit())
             })
             .or_else(|| {
-                self.settings.members(group).find_map(|(member, _)| self.why_client_waits(member))
+                // A rejected member is outside the group, so any other reason is better.
+                let members = self.settings.members(group);
+                let reasons = members.filter_map(|(member, _)| self.why_client_waits(member));
+                reasons.min_by_key(|reason| reason.cause() == Cause::MemberRejected)
             })
     }
 }
