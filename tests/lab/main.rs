@@ -34,3 +34,4 @@ mod sequence;
 mod starts;
 mod strategies;
 mod style;
+mod unreached_limits;
