@@ -129,7 +129,7 @@ impl ClusterState {
                 self.began(at, who, generation, &partition, offset)
             }
             MemberDetail::CommitInDoubt { partition, offset } => {
-                self.groups.note_commit_in_doubt(&group, &partition, offset)
+                self.groups.note_commit_in_doubt((&group, &member), &partition, offset)
             }
             MemberDetail::Wrote { partition, offset, value } => {
                 self.groups.note_processed(&group, &partition, offset, Some(value))

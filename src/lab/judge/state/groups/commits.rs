@@ -18,6 +18,9 @@ pub(super) struct CommitBound {
     acknowledged: Option<i64>,
     /// The lowest offset among the commits that may arrive late.
     late: Option<i64>,
+    /// The first doubtful commit of the latest generation that had one. An owner can commit its
+    /// position before it is seen to begin, and that commit may still arrive.
+    latest_doubt: Option<Doubt>,
     /// The membership id of the last owner that has begun.
     owner: Option<String>,
     /// The members that subscribed to the topic at the last acknowledged commit.
@@ -26,6 +29,13 @@ pub(super) struct CommitBound {
     /// The events of the last two acknowledgements. The later commit was written after the earlier
     /// event.
     commits: [EventId; 2],
+}
+
+/// A commit that has failed or was retried.
+#[derive(Clone, Copy)]
+struct Doubt {
+    generation: i32,
+    offset: i64,
 }
 
 /// A member has begun below its group's commit.
@@ -65,7 +75,8 @@ impl CommitBound {
             self.floor = bound.min(offset);
             self.acknowledged = None;
             if !has_kept {
-                self.late = None;
+                let own_doubt = self.latest_doubt.filter(|doubt| doubt.generation == generation);
+                self.late = own_doubt.map(|doubt| doubt.offset);
             }
         }
         if offset < bound { Some(bound) } else { None }
@@ -135,7 +146,7 @@ impl Groups {
     /// Notes that a commit failed or was retried, so a copy of it may arrive late.
     pub(crate) fn note_commit_in_doubt(
         &mut self,
-        group: &str,
+        (group, member): (&str, &str),
         partition: &TopicPartition,
         offset: Offset,
     ) {
@@ -143,6 +154,12 @@ impl Groups {
         group.uncommitted_since.remove(&partition.plain());
         let bound = group.commit_bounds.entry(*partition).or_default();
         bound.expect_late(offset);
+
+        let Some(joined) = group.joined.get(member) else { return };
+        let generation = joined.generation;
+        if bound.latest_doubt.is_none_or(|doubt| doubt.generation < generation) {
+            bound.latest_doubt = Some(Doubt { generation, offset: offset.0 });
+        }
     }
 
     /// Notes that a coordinator removed a commit as expired.
