@@ -1,24 +1,52 @@
-//! `mutated PROFILE MUTANT SEED...` runs seeds as `faultline fuzz` does. Only the mutated copy
-//! compiles this file.
+//! Runs the mutated copy, which alone compiles this file. `MUTANT` is a number or `none`.
 //!
-//! Each run prints a line of JSON: its seed, the mutants that it reached, and its alarm. `MUTANT`
-//! is a number or `none`. With a number, the first alarm ends the program.
+//! `mutated PROFILE MUTANT SEED...` runs seeds as `faultline fuzz` does. Each run prints a line of
+//! JSON: its seed, the mutants that it reached, and its alarm. With a number, the first alarm ends
+//! the program.
+//!
+//! `mutated scenario MUTANT FILE` runs all variants of a scenario. It prints a line of JSON: whether
+//! `[expect]` is met, and the problems of the runs.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{self, Campaign, Part};
 use faultline_protocol::switch::{ON, REACHED};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_verdict::{Expectations, JudgedRun};
 
 fn main() {
     faultline_allocator::keep_memory();
-    let mut args = std::env::args().skip(1);
-    let is_mirror = args.next().is_some_and(|profile| profile == "mirror");
-    let profile = if is_mirror { Profile::Mirror } else { Profile::All };
-    let mutant = args.next().and_then(|number| number.parse().ok());
+    let args = Vec::from_iter(std::env::args().skip(1));
+    let [mode, mutant, inputs @ ..] = args.as_slice() else {
+        panic!("the first arguments are a profile or `scenario`, and a mutant");
+    };
+    let mutant = mutant.parse().ok();
     ON.store(mutant.unwrap_or(usize::MAX), Relaxed);
 
-    for first_seed in args.map(|seed| seed.parse().expect("a seed is a number")) {
+    match mode.as_str() {
+        "scenario" => run_scenario(Path::new(&inputs[0])),
+        "mirror" => run_seeds(Profile::Mirror, mutant, inputs),
+        _ => run_seeds(Profile::All, mutant, inputs),
+    }
+}
+
+fn run_scenario(file: &Path) {
+    let scenario = faultline_scenario::load(file).expect("fixtures are valid");
+    let mut runs = Vec::new();
+    for variant in 0..scenario.variants.len() {
+        let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::default());
+        runs.push(JudgedRun::of(&scenario, variant, &outcome));
+    }
+
+    let is_met = Expectations::of(&runs) == Expectations::Met;
+    let problems = Vec::from_iter(runs.iter().flat_map(|run| &run.conclusion.problems));
+    println!("{}", serde_json::json!({ "is_met": is_met, "problems": problems }));
+}
+
+fn run_seeds(profile: Profile, mutant: Option<usize>, seeds: &[String]) {
+    for first_seed in seeds.iter().map(|seed| seed.parse().expect("a seed is a number")) {
         let campaign = Campaign { first_seed, ..Campaign::plain(profile, 1) };
         let tally =
             campaign::run(&campaign, &Part::whole(1), &AtomicBool::new(false), |_| {}, |_| {});

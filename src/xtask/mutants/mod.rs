@@ -3,14 +3,21 @@
 //! All mutants of `mutants.toml` go into one copy of the source, behind one switch. A pass without
 //! any mutant shows in which seeds each would change a decision. Each mutant then runs only those
 //! seeds, until one raises an alarm.
+//!
+//! A miss means little if the mutant is harmless. So a mutant can have a scenario in
+//! `tests/fixtures/mutants`, whose `[expect]` must be met without the mutant, and not with it.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::thread;
 
 use anyhow::{Context, Result, ensure};
+use faultline_runner::pool::cores;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use toml_edit::{DocumentMut, Item, Table};
 
 use crate::root;
@@ -22,6 +29,9 @@ package = { name = "mutated", edition.workspace = true }
 faultline-allocator.workspace = true
 faultline-fuzz.workspace = true
 faultline-protocol.workspace = true
+faultline-runner.workspace = true
+faultline-scenario.workspace = true
+faultline-verdict.workspace = true
 serde_json.workspace = true
 "#;
 
@@ -57,7 +67,7 @@ struct Edit {
     becomes: String,
 }
 
-/// One line that `driver.rs` prints.
+/// The line that `driver.rs` prints for a seed.
 #[derive(Deserialize)]
 struct Run {
     seed: u64,
@@ -65,7 +75,15 @@ struct Run {
     alarm: Option<String>,
 }
 
-/// Returns whether every mutant was found that is not recorded as missed.
+/// The line that `driver.rs` prints for a scenario.
+#[derive(Deserialize)]
+struct ScenarioResult {
+    is_met: bool,
+    problems: Vec<String>,
+}
+
+/// Returns whether every scenario shows the harm of its mutant, and every mutant was found that is
+/// not recorded as missed.
 pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     let mutants = catalogue()?;
     let copy = root().join("target/mutants");
@@ -75,12 +93,17 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     build(&copy, &mutants)?;
 
     let is_chosen = |mutant: &Mutant| names.is_empty() || names.contains(&mutant.name);
+    let mut has_passed = true;
+    for (number, mutant) in mutants.iter().enumerate().filter(|(_, mutant)| is_chosen(mutant)) {
+        has_passed &= check_scenario(&copy, number, &mutant.name)?;
+    }
+
     let mut clean = BTreeMap::new();
     for (profile, seeds) in [("all", *seeds), ("mirror", seeds / 2)] {
         if !mutants.iter().any(|mutant| is_chosen(mutant) && mutant.profile() == profile) {
             continue;
         }
-        let mut runs = run(&copy, [profile, "none"], 1..=seeds)?;
+        let mut runs = run_seeds(&copy, profile, None, &Vec::from_iter(1..=seeds))?;
         for Run { seed, alarm, .. } in runs.extract_if(.., |run| run.alarm.is_some()) {
             let alarm = alarm.unwrap_or_default();
             println!(
@@ -92,14 +115,13 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
 
     let mut rows = String::new();
     let mut found = 0;
-    let mut has_passed = true;
     for (number, mutant) in mutants.iter().enumerate().filter(|(_, mutant)| is_chosen(mutant)) {
         let Mutant { name, missed, .. } = mutant;
         let profile = mutant.profile();
         let reaching = clean[profile].iter().filter(|run| run.reached.contains(&number));
-        let reaching = reaching.map(|run| run.seed);
-        let reached = reaching.clone().count();
-        let runs = run(&copy, [profile, &number.to_string()], reaching)?;
+        let reaching = Vec::from_iter(reaching.map(|run| run.seed));
+        let reached = reaching.len();
+        let runs = run_seeds(&copy, profile, Some(number), &reaching)?;
 
         let result = if let Some(Run { seed, alarm: Some(alarm), .. }) = runs.last() {
             found += 1;
@@ -120,7 +142,8 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
         let at_once = first_tries.iter().filter(|was_found| **was_found).count();
         let report = format!(
             "# Mutants\n\n**The fuzzer found {at_once} of {blind} new mutants at the first try.** \
-             They were written without sight of the judge and the fuzzer, and end the table.\n\n\
+             They were written without sight of the judge and the fuzzer, and end the table. \
+             Of the round before them, it found 14 of 20 at the first try.\n\n\
              Today it finds {found} of all {} mutants within {seeds} seeds. That figure flatters \
              it, because checks were added for many of them. `cargo xtask mutants` writes this \
              file.\n\n| Mutant | Seeds that reach it | Of those, tried | Found by seed | Alarm |\n\
@@ -223,21 +246,82 @@ fn build(copy: &Path, mutants: &[Mutant]) -> Result<()> {
     Ok(())
 }
 
-fn run(
+/// Returns false, and prints the reason, if the mutant has a scenario that does not show its harm.
+fn check_scenario(copy: &Path, number: usize, name: &str) -> Result<bool> {
+    let file = format!("tests/fixtures/mutants/{name}.toml");
+    if !root().join(&file).exists() {
+        return Ok(true);
+    }
+
+    let clean: ScenarioResult = run_driver(copy, "scenario", None, &file)?;
+    if !clean.is_met {
+        println!("{file} fails without its mutant: {}", clean.problems.join("; "));
+        return Ok(false);
+    }
+
+    let mutated: ScenarioResult = run_driver(copy, "scenario", Some(number), &file)?;
+    if mutated.is_met {
+        println!("{file} shows no harm, because its expectations are also met with its mutant.");
+    }
+    Ok(!mutated.is_met)
+}
+
+/// Runs the seeds on all cores, and returns the runs in the order of `seeds`. With a mutant, they
+/// end with the first alarm. Each run has its own process, because the switch is global.
+fn run_seeds(copy: &Path, profile: &str, mutant: Option<usize>, seeds: &[u64]) -> Result<Vec<Run>> {
+    let next = AtomicUsize::new(0);
+    let end = AtomicUsize::new(seeds.len());
+    let work = || {
+        let mut results = Vec::new();
+        loop {
+            let index = next.fetch_add(1, Relaxed);
+            if index >= end.load(Relaxed) {
+                return results;
+            }
+
+            let result: Result<Run> = run_driver(copy, profile, mutant, &seeds[index].to_string());
+            let is_last = match &result {
+                Ok(run) => mutant.is_some() && run.alarm.is_some(),
+                Err(_) => true,
+            };
+            if is_last {
+                end.fetch_min(index + 1, Relaxed);
+            }
+            results.push((index, result));
+        }
+    };
+
+    let mut results = BTreeMap::new();
+    thread::scope(|scope| {
+        let workers = Vec::from_iter((0..cores()).map(|_| scope.spawn(work)));
+        for worker in workers {
+            results.extend(worker.join().expect("a worker returns its errors"));
+        }
+    });
+
+    // Later runs may have begun before the alarm. They would make the report depend on timing.
+    results.into_values().take(end.into_inner()).collect()
+}
+
+/// Runs the driver for one seed or scenario, and parses the line that it prints.
+fn run_driver<T: DeserializeOwned>(
     copy: &Path,
-    [profile, mutant]: [&str; 2],
-    seeds: impl Iterator<Item = u64>,
-) -> Result<Vec<Run>> {
-    let mut driver = Command::new(copy.join("target/release/mutated"));
-    let output = driver
-        .args([profile, mutant])
-        .args(seeds.map(|seed| seed.to_string()))
+    mode: &str,
+    mutant: Option<usize>,
+    input: &str,
+) -> Result<T> {
+    let mutant = mutant.map_or("none".to_owned(), |number| number.to_string());
+    let output = Command::new(copy.join("target/release/mutated"))
+        .args([mode, &mutant, input])
+        .current_dir(root())
         .stderr(Stdio::null())
         .output()?;
-    ensure!(output.status.success(), "the runs of mutant {mutant} ended with {}", output.status);
-    Ok(serde_json::Deserializer::from_slice(&output.stdout)
-        .into_iter()
-        .collect::<Result<_, _>>()?)
+    ensure!(
+        output.status.success(),
+        "`mutated {mode} {mutant} {input}` ended with {}",
+        output.status
+    );
+    Ok(serde_json::from_slice(&output.stdout)?)
 }
 
 #[cfg(test)]
