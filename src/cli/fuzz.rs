@@ -9,8 +9,7 @@ use clap::{Args, ValueEnum};
 use faultline_config::nearest;
 use faultline_experiment::{Budget, Original, Resources, Workers, has_damage, investigate};
 use faultline_fuzz::Profile;
-use faultline_fuzz::campaign::{self, Campaign, Found, Part, Steering, Tally, UserScenario};
-use faultline_fuzz::coverage::Store;
+use faultline_fuzz::campaign::{self, Campaign, Found, Part, Tally, UserScenario};
 use faultline_fuzz::shard::Shard;
 use faultline_protocol::defect::Defect;
 use faultline_report::JudgedRun;
@@ -46,7 +45,7 @@ pub const FOUND: &str = "reports/found";
 /// take turns. Scenarios in which clients see something else there are shrunk and kept.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("real").arg("on")
-    .conflicts_with_all(["scenario", "coverage", "defects", "failures", "explain_all"]))]
+    .conflicts_with_all(["scenario", "defects", "failures", "explain_all"]))]
 #[command(after_help = format!("\
 Examples:
   faultline fuzz --time 10m                          every core, for ten minutes
@@ -81,10 +80,6 @@ pub struct FuzzArgs {
     /// The time limit, for example 60s or 10m [default: 60s, unless --seeds is given]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub time: Option<Duration>,
-    /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds
-    /// each campaign to it.
-    #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
-    coverage: Option<PathBuf>,
     /// The subject of the generated scenarios.
     #[arg(long, value_enum, default_value_t = ProfileArg::All)]
     pub profile: ProfileArg,
@@ -195,11 +190,6 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let profile = args.profile.profile();
     let campaign = Campaign {
         profile,
-        steering: args
-            .coverage
-            .as_deref()
-            .map(|path| steering(path, profile, args.shard.is_some()))
-            .transpose()?,
         defects: args.defects.iter().copied().collect(),
         first_seed: args.first_seed(),
         seeds: args.seeds.unwrap_or(u64::MAX),
@@ -294,36 +284,6 @@ fn conclude(
         announce_report(&directory.join(page), false);
     }
     Ok(code)
-}
-
-/// Reads the file of `--coverage`. A campaign that will be merged may be the first one.
-fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Result<Steering> {
-    let file = path.display().to_string();
-    let store = if path.exists() {
-        let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
-        Store::parse(&text)
-            .with_context(|| format!("{file} is not a coverage file of `faultline merge`"))?
-    } else if !will_be_merged {
-        bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it");
-    } else if let Some(directory) = path.parent()
-        && directory != Path::new("")
-        && !directory.is_dir()
-    {
-        bail!(
-            "`faultline merge` could not create {file}, because {} is not a directory",
-            directory.display()
-        );
-    } else {
-        Store::new(profile)
-    };
-
-    if store.profile != profile {
-        bail!(
-            "{file} belongs to the profile {}: use one file for each profile",
-            store.profile.name()
-        );
-    }
-    Ok(Steering { file, store })
 }
 
 /// Reads the user's scenario.

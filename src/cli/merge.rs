@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use faultline_fuzz::campaign::{Campaign, Steering, Tally};
-use faultline_fuzz::coverage::{Discovery, Store};
+use faultline_fuzz::campaign::{Campaign, Tally};
+use faultline_fuzz::coverage::Discovery;
 use faultline_fuzz::shard::{Joined, Kept, Plan, REAL_CAMPAIGN, join};
 use faultline_report::page::Neighbours;
 use faultline_search_report::campaign::{FailureReport, Report};
@@ -126,15 +126,8 @@ fn merge_campaign(
         super::tools::hand_over_for([&own.scenario()?])?;
     }
 
-    let earlier = campaign
-        .steering
-        .as_ref()
-        .map(|steering| steering.store.coverage.clone())
-        .unwrap_or_default();
-    let discovery = Discovery::of(
-        &earlier,
-        blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)),
-    );
+    let discovery =
+        Discovery::of(blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 
@@ -172,30 +165,9 @@ fn merge_campaign(
     })?;
     announce_report(&page, args.open);
 
-    // This comes last, so that the report exists even if the coverage file cannot be written.
-    if let Some(steering) = &campaign.steering {
-        add_coverage(steering, &tally)
-            .with_context(|| format!("cannot add this campaign to {}", steering.file))?;
-    }
-
     let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
     tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
     Ok(exit(campaign, &tally))
-}
-
-/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as
-/// it is, so that merging twice neither counts runs twice nor undoes a later campaign.
-fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
-    if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
-        inform(&format!("{file} has changed since this campaign began, so nothing is added"));
-        return Ok(());
-    }
-
-    let mut store = store.clone();
-    let next = format!("{file}.new");
-    store.coverage.add(&tally.coverage);
-    fs::write(&next, serde_json::to_string(&store)?)?;
-    Ok(fs::rename(next, file)?)
 }
 
 /// Reads the files of shards, and returns them by path. There is at least one.

@@ -649,46 +649,26 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
-fn only_merge_adds_a_campaign_to_its_coverage_file() {
+fn a_campaign_and_its_merged_shards_list_the_same_missing_pairs() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
-    let fuzz =
-        |more: &str| code(&run(&format!("fuzz --seeds 2 --coverage known.json --profile {more}")));
-    let store = || fs::read_to_string(dir.path().join("known.json")).ok();
-    assert_eq!(fuzz("storage"), 2, "nothing would create the file");
-    assert_eq!((fuzz("storage --shard 1/1 --out first"), store()), (0, None));
-    assert!(text(&run("merge first").stdout).contains("points were reached"));
-    let first = store();
-    assert_eq!((fuzz("storage --shard 1/1 --out second"), &store()), (0, &first));
-    assert_eq!(code(&run("merge second")), 0);
-    let second = store();
-    assert!(first.is_some() && second != first);
-    assert_eq!((code(&run("merge first")), store()), (0, second), "merging again changes nothing");
-    assert_eq!(fuzz("groups"), 2, "the seeds of another profile mean other scenarios");
-    let again = text(
-        &run("fuzz --seeds 2 --coverage known.json --profile storage --shard 1/1 --out first")
-            .stderr,
-    );
-    assert!(
-        again.contains("the coverage file known.json (every merge adds to it) has changed"),
-        "{again}"
-    );
-}
+    let said = |command: &str| {
+        text(&faultline(&command.split(' ').collect::<Vec<_>>(), dir.path()).stdout)
+    };
+    let missing = |command: &str| {
+        let json = said(&format!("{command} --format json"));
+        let report: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
+        report["pairs"]["missing"].as_array().expect("it is a list").clone()
+    };
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without --release")]
-fn a_coverage_file_that_cannot_be_written_does_not_cost_the_campaign() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
-    let shard = "fuzz --seeds 2 --coverage kept/known.json --shard 1/1 --out campaign";
-    assert_eq!((code(&run(shard)), dir.path().join("campaign").exists()), (2, false));
-    fs::create_dir(dir.path().join("kept")).expect("a temporary directory can be written");
-    assert_eq!(code(&run(shard)), 0);
-    fs::remove_dir(dir.path().join("kept")).expect("it is empty");
-    assert_eq!(
-        (code(&run("merge campaign")), dir.path().join("campaign/report.html").exists()),
-        (2, true)
-    );
+    let fuzz = "fuzz --profile storage --seeds";
+    let of_three = missing(&format!("{fuzz} 3"));
+    assert!(of_three.len() < missing(&format!("{fuzz} 1")).len());
+    assert!(said(&format!("{fuzz} 1")).contains("pairs of features did not occur: "));
+
+    said(&format!("{fuzz} 3 --shard 1/1 --out shards"));
+    assert_eq!(missing("merge shards"), of_three);
+    let merged = said("merge shards");
+    assert!(merged.contains("did not occur: ") && merged.contains("points were reached"));
 }
 
 #[test]

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{self, try_seed};
-use faultline_fuzz::generate::{scenario, scenarios, variation};
+use faultline_fuzz::generate::{scenario, scenarios};
 use faultline_fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
 use faultline_judge::examine;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::{JudgedRun, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, When, Workload, find_files, load, parse, render};
+use faultline_scenario::{Scenario, When, find_files, load, parse, render};
 use faultline_search_report::found::{self, Origin};
 use faultline_testkit::sweep;
 use proptest::prelude::*;
@@ -78,29 +78,6 @@ fn a_seed_means_one_scenario() {
             "two seeds of {} mean one scenario",
             profile.name()
         );
-    }
-}
-
-#[test]
-#[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_variation_has_the_same_brokers_topics_and_clients() {
-    for profile in Profile::ALL {
-        let mut with_other_faults = 0;
-        for (seed, number) in (1..=20).flat_map(|seed| [(seed, 1), (seed, 2)]) {
-            let (original, varied) =
-                (scenario(profile, seed), scenario(profile, variation(seed, number)));
-            let (one, other) = (&original.variants[0], &varied.variants[0]);
-            assert_eq!(one.cluster.brokers, other.cluster.brokers);
-            assert_eq!(one.topics, other.topics);
-            assert!(
-                one.workloads
-                    .iter()
-                    .map(Workload::name)
-                    .eq(other.workloads.iter().map(Workload::name))
-            );
-            with_other_faults += u32::from(one.faults != other.faults);
-        }
-        assert!(with_other_faults >= 35, "{with_other_faults} of 40 in profile {}", profile.name());
     }
 }
 

@@ -7,6 +7,7 @@ mod experiments;
 mod explanations;
 mod explore;
 mod faults;
+mod features;
 mod figures;
 mod fixes;
 mod fuzz;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use faultline_judge::{
     Cause, Class, Failure, Finding, Guarantee, Guaranteed, RunOutcome, examine, examine_all,
 };
-use faultline_protocol::defect::Defects;
+use faultline_protocol::defect::{Defect, Defects};
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, ScenarioError};
@@ -23,8 +23,10 @@ use faultline_trace::outcome::End;
 use faultline_verdict::JudgedRun;
 use serde::{Deserialize, Serialize};
 
-use super::coverage::{Coverage, Points, Store};
-use super::hunt::{self, Trial};
+use super::coverage::{Coverage, Points};
+use super::decisions::Decisions;
+use super::features::{Features, Pairs};
+use super::hunt::{self, Reached, Trial};
 use super::modes::Modes;
 use super::second_opinion::Explained;
 use super::shrink::{self, Budget, Shrunk};
@@ -52,19 +54,10 @@ pub struct Campaign {
     /// The user's scenario. Without one, the cluster, topics and clients are generated too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<UserScenario>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub steering: Option<Steering>,
     /// Whether the stories of every run are verified, and not only those of one seed in
     /// [`EXPLAINS_EVERY`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub explains_all: bool,
-}
-
-/// The `--coverage` file at the start of the campaign. All shards must have read the same content.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Steering {
-    pub file: String,
-    pub store: Store,
 }
 
 /// A user's scenario, for which a campaign generates only the faults. Its expectations must hold.
@@ -110,25 +103,18 @@ impl Plan for Campaign {
             self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
         let Campaign { profile, first_seed, seeds, .. } = self;
         let own = self.own.as_ref().map_or_else(String::new, UserScenario::options);
-        let steering = self
-            .steering
-            .as_ref()
-            .map_or_else(String::new, |by| format!(" --coverage {}", by.file));
         let explain = if self.explains_all { " --explain-all" } else { "" };
         format!(
-            "faultline fuzz{own}{steering}{explain} --profile {}{defects} --seed {first_seed} \
+            "faultline fuzz{own}{explain} --profile {}{defects} --seed {first_seed} \
              --seeds {seeds}",
             profile.name()
         )
     }
 
     fn changed_input(&self, other: &Campaign) -> String {
-        match (&self.own, &self.steering) {
-            (Some(own), _) if self.own != other.own => format!("the scenario {}", own.file),
-            (_, Some(steering)) => {
-                format!("the coverage file {} (every merge adds to it)", steering.file)
-            }
-            (_, None) => "the campaign".to_owned(),
+        match &self.own {
+            Some(own) if self.own != other.own => format!("the scenario {}", own.file),
+            _ => "the campaign".to_owned(),
         }
     }
 }
@@ -142,7 +128,6 @@ impl Campaign {
             first_seed: 1,
             seeds,
             own: None,
-            steering: None,
             explains_all: false,
         }
     }
@@ -343,6 +328,9 @@ pub struct Tally {
     /// Only the runs of a user's scenario have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested: Option<Tested>,
+    /// The features that have met. Only generated scenarios have them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pairs: Option<Pairs>,
     /// This is filled only for blocks and their sums.
     #[serde(default)]
     pub coverage: Coverage,
@@ -379,6 +367,10 @@ impl Tally {
         if let Some(tested) = other.tested {
             self.tested.get_or_insert_default().add(tested);
         }
+        if let Some(pairs) = other.pairs {
+            self.pairs.get_or_insert_default().add(pairs);
+        }
+
         for (guarantee, records) in other.guarantees {
             self.guarantees.entry(guarantee).or_default().add(records);
         }
@@ -394,7 +386,7 @@ impl Tally {
     fn add_run(
         &mut self,
         seed: u64,
-        Attempt { failure, known, guarantees, explained, modes, tested, .. }: &Attempt,
+        Attempt { failure, known, guarantees, explained, modes, tested, features, .. }: &Attempt,
     ) {
         let known = known.iter().map(|name| (name.to_string(), Known { runs: 1, seed })).collect();
         let found = failure.clone().map(|failure| Found { failure, seeds: BTreeSet::from([seed]) });
@@ -406,6 +398,7 @@ impl Tally {
             explained: *explained,
             modes: modes.clone(),
             tested: tested.clone(),
+            pairs: features.map(Pairs::among),
             ..Tally::default()
         });
     }
@@ -449,7 +442,7 @@ fn with_defects(mut scenario: Scenario, defects: Defects) -> Scenario {
 /// Runs one seed and judges it.
 pub fn try_seed(profile: Profile, defects: Defects, seed: u64) -> Option<Failure> {
     let scenario = scenario(profile, defects, seed);
-    examine(&run_one(&scenario, 0, seed, RunOptions::default()))
+    examine(&run_one(&scenario, 0, scenario.seed, RunOptions::default()))
 }
 
 /// One run to do.
@@ -465,11 +458,26 @@ struct Task {
 struct Started {
     seeds_left: u64,
     variations_left: usize,
-    /// Seeds that are worth variations.
-    promising: Vec<u64>,
-    /// Nothing else steers the campaign, so the block follows its own coverage.
-    steers_itself: bool,
+    /// The seeds that have reached each decision.
+    reached: BTreeMap<Defect, Vec<Reached>>,
     tally: Tally,
+}
+
+impl Started {
+    /// The variations that follow the seeds of block number `block`.
+    fn variations(&self, campaign: &Campaign, block: u64) -> Vec<u64> {
+        let end = (block + 1) * hunt::BLOCK;
+        let is_whole = end <= campaign.seeds;
+        if campaign.defects.is_empty() && is_whole {
+            return Vec::from_iter(hunt::rare_variations(&self.reached));
+        }
+
+        let hunted = campaign.defects.iter().filter_map(|defect| self.reached.get(&defect));
+        let mut runs = Vec::from_iter(hunted.flatten().copied());
+        runs.sort_unstable();
+        runs.dedup_by_key(|run| run.seed);
+        hunt::variations(&runs, end).collect()
+    }
 }
 
 /// The remaining work and the results so far.
@@ -508,49 +516,32 @@ impl Work {
         self.taken += 1;
         self.started.entry(block).or_insert_with(|| {
             let seeds_left = hunt::BLOCK.min(campaign.seeds - start);
-            let is_plain = campaign.defects.is_empty()
-                && campaign.own.is_none()
-                && campaign.steering.is_none();
-            Started {
-                seeds_left,
-                steers_itself: is_plain && seeds_left == hunt::BLOCK,
-                ..Started::default()
-            }
+            Started { seeds_left, ..Started::default() }
         });
 
-        let mut seed = campaign.first_seed.wrapping_add(number);
-        if let Some(steering) = &campaign.steering {
-            seed = steering.store.steer(seed, campaign.defects);
-        }
+        let seed = campaign.first_seed.wrapping_add(number);
         Some(Task { seed, block, is_variation: false })
     }
 
     /// Records a finished run, and returns its block if that is now complete. A block's variations
     /// are queued once all its seeds are done, so they do not depend on the order of completion.
-    fn done(&mut self, task: Task, attempt: Attempt) -> Option<Block> {
+    fn done(&mut self, campaign: &Campaign, task: Task, attempt: Attempt) -> Option<Block> {
         let Task { seed, block, is_variation } = task;
         self.tally.add_run(seed, &attempt);
         let started = self.started.get_mut(&block).expect("a block stays until all of it is done");
         started.tally.add_run(seed, &attempt);
-        started.tally.coverage.add_run(seed, &attempt.points);
+        started.tally.coverage.add_run(&attempt.points);
 
         if is_variation {
             started.variations_left -= 1;
         } else {
-            // A seed that is itself a variation cannot be varied again.
-            if attempt.is_promising && generate::variation(seed, 0) == seed {
-                started.promising.push(seed);
+            for (defect, at) in attempt.decisions {
+                started.reached.entry(defect).or_default().push(Reached { seed, at });
             }
 
             started.seeds_left -= 1;
             if started.seeds_left == 0 {
-                started.promising.sort_unstable();
-                let mut variations =
-                    Vec::from_iter(hunt::variations(&started.promising, (block + 1) * hunt::BLOCK));
-                if started.steers_itself {
-                    variations.extend(started.tally.coverage.rare_variations());
-                }
-
+                let variations = started.variations(campaign, block);
                 started.variations_left = variations.len();
                 let tasks =
                     variations.into_iter().map(|seed| Task { seed, block, is_variation: true });
@@ -570,8 +561,9 @@ impl Work {
 
 /// The result of one seed.
 struct Attempt {
-    /// It reached one of the campaign's defects, or something that no earlier campaign has seen.
-    is_promising: bool,
+    /// It is empty if the run cannot be varied.
+    decisions: Decisions,
+    features: Option<Features>,
     /// With defects, only a failure that they cause.
     failure: Option<Failure>,
     known: BTreeSet<&'static str>,
@@ -599,19 +591,21 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
         )
     };
 
-    let Trial { asked, failure, known, guarantees, points, .. } = trial(campaign.defects);
+    let Trial { scenario, asked, decisions, failure, known, guarantees, points, .. } =
+        trial(campaign.defects);
     let observed = last.take();
     let modes = last_modes.take();
 
     let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
-    let is_new = campaign.steering.as_ref().is_some_and(|steering| steering.store.is_new(&points));
+    let is_original = campaign.own.is_none() && generate::can_vary(campaign.profile, seed);
 
     // In a search for defects, a failure counts only if it goes away without them.
     let counts = |failure: &Failure| {
         campaign.defects.is_empty() || (is_reached && !trial(Defects::NONE).fails_like(failure))
     };
     Attempt {
-        is_promising: is_reached || is_new,
+        decisions: if is_original { decisions } else { Decisions::new() },
+        features: if is_original { Some(Features::of(&scenario.variants[0])) } else { None },
         failure: failure.filter(counts),
         known: known.into_iter().map(Cause::name).chain(observed.known).collect(),
         guarantees,
@@ -667,7 +661,7 @@ fn run_with(
 
         let mut work = lock(&work);
         work.has_harmful_case |= is_harmful;
-        let block = work.done(task, attempt);
+        let block = work.done(campaign, task, attempt);
         work.tally.wall = clock.elapsed();
         progress(&work.tally);
         if let Some(block) = block {
@@ -684,7 +678,6 @@ fn run_with(
 #[cfg(test)]
 mod tests {
     use faultline_judge::Signature;
-    use faultline_protocol::defect::Defect;
 
     use super::*;
 
@@ -702,7 +695,7 @@ mod tests {
         assert!(taken.iter().map(|task| task.seed).eq(1..=campaign.seeds));
         order(&mut taken);
         for task in taken {
-            work.done(task, pretend(task.seed));
+            work.done(&campaign, task, pretend(task.seed));
         }
         std::iter::from_fn(|| work.take(&campaign, Shard::WHOLE).map(|task| task.seed)).collect()
     }
@@ -721,11 +714,16 @@ mod tests {
         let signature = Signature { rule: rule.clone().into(), site: String::new() };
         let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
         let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
-        let points =
-            [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
+        let points = [("leader: just elected", ["crash", "pause"][(seed % 2) as usize])].into();
         let known = seed.is_multiple_of(300).then_some("lost-revocation").into_iter().collect();
+
+        let mut decisions = Decisions::new();
+        if seed.is_multiple_of(7) {
+            decisions.insert(Defect::IgnoreMinIsr, Duration::ZERO);
+        }
         Attempt {
-            is_promising: seed.is_multiple_of(7),
+            decisions,
+            features: None,
             failure,
             known,
             guarantees: BTreeMap::new(),

@@ -14,13 +14,15 @@ use std::time::Duration;
 use faultline_judge::{
     Cause, Class, Failure, Finding, Guarantee, Guaranteed, Judge, RunOutcome, examine_all,
 };
-use faultline_protocol::defect::{Asked, Defects};
+use faultline_protocol::defect::{Asked, Defect, Defects};
 use faultline_runner::run::{RunOptions, run_one, thread_cpu_time};
 use faultline_scenario::Scenario;
 use faultline_trace::outcome::End;
 use faultline_verdict::{Harm, JudgedRun};
+use serde::{Deserialize, Serialize};
 
 use super::coverage::{self, Points};
+use super::decisions::{self, Decisions};
 use super::{Profile, campaign, generate};
 
 /// The number of seeds in a block. After a block, up to as many variations of the seeds that
@@ -39,6 +41,7 @@ pub struct Trial {
     pub scenario: Scenario,
     /// The defects that the run reached.
     pub asked: Asked,
+    pub decisions: Decisions,
     pub points: Points,
     pub failure: Option<Failure>,
     /// The known defects of Kafka that did damage.
@@ -62,7 +65,7 @@ impl Trial {
     ) -> Trial {
         let before = thread_cpu_time();
         let scenario = scenario();
-        let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+        let (outcome, decisions) = decisions::run(&scenario);
         let (failure, findings) = examine(&scenario, &outcome);
         let causes = findings.iter().filter_map(|finding| finding.ruling.cause());
         let known = causes.filter(|cause| cause.class() == Class::KnownDefect).collect();
@@ -82,6 +85,7 @@ impl Trial {
 
         Trial {
             scenario,
+            decisions,
             points,
             guarantees,
             asked: outcome.asked,
@@ -118,22 +122,67 @@ pub(crate) fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> 
         && JudgedRun::figures(&without, 0, &outcome).figures.total(worst).amount == 0
 }
 
+/// A run that has reached a decision, and a time soon after it did.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Reached {
+    pub seed: u64,
+    pub at: Duration,
+}
+
+impl Reached {
+    fn variation(self, number: u16) -> Option<u64> {
+        generate::variation(self.seed, self.at, number)
+    }
+}
+
+/// Returns variations for the decisions that the fewest runs of a block have reached. Each varies
+/// the run that has most time left. They add at most a tenth to the block.
+pub fn rare_variations(reached: &BTreeMap<Defect, Vec<Reached>>) -> BTreeSet<u64> {
+    const DECISIONS: usize = 8;
+    const OF_EACH: u16 = 3;
+
+    let mut by_rarity = Vec::from_iter(reached.values());
+    by_rarity.sort_by_key(|runs| runs.len());
+
+    let mut variations = BTreeSet::new();
+    for runs in by_rarity.into_iter().take(DECISIONS) {
+        if let Some(earliest) = runs.iter().min_by_key(|run| (run.at, run.seed)) {
+            variations.extend((0..OF_EACH).filter_map(|number| earliest.variation(number)));
+        }
+    }
+    variations
+}
+
 /// Returns the variations to try after the block that ends before seed number `end` of a campaign.
 /// `reached` holds the seeds that reached the defect. They share one block's worth of variations
 /// evenly.
-pub fn variations(reached: &[u64], end: u64) -> impl Iterator<Item = u64> {
+pub fn variations(reached: &[Reached], end: u64) -> impl Iterator<Item = u64> {
     let of_each = if end > EASY { BLOCK / (reached.len() as u64).max(1) } else { 0 };
-    let numbers = 1..=u16::try_from(of_each).expect("blocks are small");
-    numbers.flat_map(|number| reached.iter().map(move |seed| generate::variation(*seed, number)))
+    let numbers = 0..u16::try_from(of_each).expect("blocks are small");
+    numbers.flat_map(|number| reached.iter().filter_map(move |run| run.variation(number)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn runs(seeds: &[u64]) -> Vec<Reached> {
+        seeds.iter().map(|&seed| Reached { seed, at: Duration::from_secs(seed % 30) }).collect()
+    }
+
+    #[test]
+    fn a_block_varies_the_runs_of_its_rarest_decisions() {
+        // Seed n reaches the first n decisions, and lower seeds do so earlier.
+        let reached = (1..=20)
+            .zip(Defect::ALL)
+            .map(|(first, defect)| (*defect, runs(&Vec::from_iter(first..=20))));
+        let varied = rare_variations(&reached.collect()).into_iter().map(|seed| seed as u32);
+        assert_eq!(BTreeSet::from_iter(varied), BTreeSet::from_iter(13..=20));
+    }
+
     #[test]
     fn rarer_seeds_get_more_variations() {
-        let count = |reached: &[u64]| variations(reached, 3 * BLOCK).count() as u64;
+        let count = |reached: &[u64]| variations(&runs(reached), 3 * BLOCK).count() as u64;
         assert_eq!(count(&[]), 0);
         assert_eq!(count(&[7]), BLOCK);
         assert_eq!(count(&[7, 8, 9]), BLOCK / 3 * 3);
@@ -146,6 +195,6 @@ mod tests {
 
     #[test]
     fn an_easy_defect_gets_no_variations() {
-        assert_eq!(variations(&[7], EASY).count(), 0);
+        assert_eq!(variations(&runs(&[7]), EASY).count(), 0);
     }
 }

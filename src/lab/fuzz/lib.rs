@@ -4,7 +4,8 @@
 //! [`generate`] draws a scenario from a seed, and [`faultline_judge`] decides whether its run shows
 //! a bug. [`campaign`] repeats that over many seeds, which [`shard`] splits between machines, and
 //! [`hunt`] searches for known defects. [`shrink`] reduces a failing scenario, which
-//! `faultline-search-report` writes as a file. [`coverage`] steers the next campaign.
+//! `faultline-search-report` writes as a file. [`coverage`] counts what the runs reached.
+//! [`features`] chooses what a scenario combines, and [`decisions`] where its variations begin.
 //! [`second_opinion`] checks the figures of every run. [`regression`] keeps old failures fixed.
 //! [`tested`] sums up what a user's scenario was put through, and [`known`] names its defects.
 //!
@@ -21,6 +22,8 @@
 
 pub mod campaign;
 pub mod coverage;
+pub mod decisions;
+pub mod features;
 pub mod generate;
 pub mod hunt;
 pub mod known;

@@ -20,8 +20,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use faultline_fuzz::Profile;
-use faultline_fuzz::generate::fingerprint;
-use faultline_fuzz::hunt::{self, Trial};
+use faultline_fuzz::generate::{can_vary, fingerprint};
+use faultline_fuzz::hunt::{self, Reached, Trial};
 use faultline_fuzz::shrink::{self, Budget};
 use faultline_judge::Failure;
 use faultline_protocol::defect::{Defect, Defects};
@@ -212,6 +212,14 @@ pub struct Sweep {
     pub wall_ms: u64,
 }
 
+/// A run that shows a defect.
+struct FailedRun {
+    /// For a variation, this differs from the scenario's seed.
+    seed: u64,
+    scenario: Scenario,
+    failure: Failure,
+}
+
 /// The progress of the search for one defect.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Tried {
@@ -220,7 +228,7 @@ struct Tried {
     asked: u64,
     /// The seeds of the current block that reached the defect.
     #[serde(default)]
-    came: Vec<u64>,
+    reached: Vec<Reached>,
     /// The number of variations that were tried.
     variations: u64,
 }
@@ -419,7 +427,7 @@ impl Sweep {
 
     fn has_variations(&self) -> bool {
         self.tried.is_multiple_of(hunt::BLOCK)
-            && self.open.values().any(|tried| !tried.came.is_empty())
+            && self.open.values().any(|tried| !tried.reached.is_empty())
     }
 
     fn record(
@@ -452,12 +460,17 @@ impl Sweep {
             let mut found = None;
             if without.asked.contains(defect) {
                 tried.asked += 1;
-                tried.came.push(seed);
+                if can_vary(profile, seed)
+                    && let Some(&at) = without.decisions.get(&defect)
+                {
+                    tried.reached.push(Reached { seed, at });
+                }
+
                 let with = Trial::of(profile, Defects::NONE.with(defect), seed);
                 tried.cpu_us += with.cpu_us;
                 // A run that also fails without the defect does not count.
                 let failure = with.failure.filter(|failure| !without.fails_like(failure));
-                found = failure.map(|failure| (with.scenario, failure));
+                found = failure.map(|failure| FailedRun { seed, scenario: with.scenario, failure });
             } else {
                 tried.cpu_us += without.cpu_us;
             }
@@ -478,7 +491,7 @@ impl Sweep {
             let mut tried = self.open[&name].clone();
             let defect = Defect::named(&name).expect("it was named by one");
             let mut found = None;
-            for seed in hunt::variations(&std::mem::take(&mut tried.came), self.tried) {
+            for seed in hunt::variations(&std::mem::take(&mut tried.reached), self.tried) {
                 if stop.load(Ordering::Relaxed) {
                     return records;
                 }
@@ -495,7 +508,7 @@ impl Sweep {
                 tried.cpu_us += without.cpu_us;
                 self.note_failing(seed, &without);
                 if !without.fails_like(&failure) {
-                    found = Some((with.scenario, failure));
+                    found = Some(FailedRun { seed, scenario: with.scenario, failure });
                     break;
                 }
             }
@@ -515,10 +528,10 @@ impl Sweep {
         search: &Search,
         name: String,
         tried: Tried,
-        found: Option<(Scenario, Failure)>,
+        found: Option<FailedRun>,
     ) -> Option<CampaignResult> {
         let seeds = self.tried + tried.variations;
-        let Some((scenario, failure)) = found else {
+        let Some(FailedRun { seed, scenario, failure }) = found else {
             if seeds >= search.seeds {
                 return Some(self.record(search, name, tried.asked, None));
             }
@@ -526,7 +539,6 @@ impl Sweep {
             return None;
         };
 
-        let seed = scenario.seed;
         let signature = failure.signature.to_string();
         let shrunk = shrink::shrink(&scenario, failure, &shrink::unexcused, search.shrinking);
         let hit = Hit {

@@ -13,9 +13,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Shape, at_time};
-
-/// The percentage of scenarios with groups that have an absence.
-const WEIGHT: u32 = 4;
+use crate::features::Feature;
 
 #[derive(Clone, Debug)]
 pub(super) struct Absence {
@@ -43,9 +41,8 @@ enum JumpTime {
     After(Duration),
 }
 
-/// Makes no random draw if there are no groups.
 pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
-    if shape.groups.is_empty() {
+    if !shape.features.has(Feature::EmptyGroup) {
         return Just(None).boxed();
     }
 
@@ -66,12 +63,8 @@ pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
     let ahead = prop_oneof![2 => 60..70_u64, 1 => 70..7_200_u64].prop_map(Duration::from_secs);
     let jump = (prop_oneof![1 => before, 2 => after], ahead, any::<bool>());
 
-    (select(shape.groups.clone()), kind, times, delay, check, jump, 0..100_u32)
-        .prop_map(|(group, kind, times, delay, check, jump, draw)| {
-            if draw >= WEIGHT {
-                return None;
-            }
-
+    (select(shape.groups.clone()), kind, times, delay, check, jump)
+        .prop_map(|(group, kind, times, delay, check, jump)| {
             let (at, spread, away) = times;
             let (jump_time, ahead, is_everywhere) = jump;
             let target =
@@ -82,24 +75,6 @@ pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
 }
 
 impl Absence {
-    /// Redraws the time of the jump, because the outcome depends on it.
-    pub fn varied(&self) -> BoxedStrategy<Option<Absence>> {
-        let absence = self.clone();
-        let before = 0..1_500_u64;
-        let after = 0..1_000_u64;
-        (before, after, any::<bool>())
-            .prop_map(move |(before, after, is_before)| {
-                let ms = Duration::from_millis;
-                let jump_time = if is_before {
-                    JumpTime::Before(ms(before))
-                } else {
-                    JumpTime::After(ms(after))
-                };
-                Some(Absence { jump_time, ..absence.clone() })
-            })
-            .boxed()
-    }
-
     /// Shortens the retention of offsets. Call this before the timeouts are adjusted for latency.
     pub fn configure(&self, cluster: &mut Cluster) {
         let groups = &mut cluster.config.groups;

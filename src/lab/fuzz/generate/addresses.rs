@@ -1,5 +1,4 @@
-//! Changes the addresses of brokers in some scenarios. This is drawn last, so a seed keeps the rest
-//! of its scenario.
+//! Changes the addresses of brokers.
 
 use std::time::Duration;
 
@@ -9,9 +8,6 @@ use proptest::prelude::*;
 
 use super::cluster::slowest_link;
 use super::{Pace, at_time};
-
-/// The percentage of scenarios in which addresses change.
-const WEIGHT: u32 = 8;
 
 #[derive(Clone, Debug)]
 pub(super) struct Addresses {
@@ -24,7 +20,7 @@ pub(super) struct Addresses {
     connection_setup_timeout: Duration,
 }
 
-pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addresses>> {
+pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Addresses> {
     let target =
         prop_oneof![2 => Just(Target::Brokers), 1 => (1..=brokers).prop_map(Target::Broker)];
     let lasts = prop_oneof![1 => Just(None), 1 => (500..15_000_u64).prop_map(Some)];
@@ -33,20 +29,15 @@ pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addres
     // With Kafka's defaults of minutes, nothing would happen before the faults are healed.
     let waits = (500..8_000_u64, 200..2_000_u64);
 
-    let drawn = (0..100_u32, target, 1_000..20_000_u64, lasts, recovery, waits);
+    let drawn = (target, 1_000..20_000_u64, lasts, recovery, waits);
     drawn
-        .prop_map(move |(draw, target, at, lasts, recovery, (trigger, setup))| {
-            if draw >= WEIGHT {
-                return None;
-            }
-            Some(Addresses {
-                target,
-                at: pace.time(at),
-                lasts: lasts.map(|lasts| pace.time(lasts)),
-                recovery,
-                rebootstrap_trigger: pace.time(trigger),
-                connection_setup_timeout: pace.time(setup),
-            })
+        .prop_map(move |(target, at, lasts, recovery, (trigger, setup))| Addresses {
+            target,
+            at: pace.time(at),
+            lasts: lasts.map(|lasts| pace.time(lasts)),
+            recovery,
+            rebootstrap_trigger: pace.time(trigger),
+            connection_setup_timeout: pace.time(setup),
         })
         .boxed()
 }

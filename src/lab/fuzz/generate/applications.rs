@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Pace, at_time};
+use crate::features::{Feature, Features};
 
 /// The behaviour of all applications. Times are in milliseconds of a brisk cluster.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +33,7 @@ struct Failure {
     has_dead_letters: bool,
 }
 
-pub(super) fn applications() -> BoxedStrategy<Applications> {
+pub(super) fn applications(features: Features) -> BoxedStrategy<Applications> {
     use OnError::{Crash, DeadLetter, Retry, RetryTopic, Skip};
     use OnSendError::{Ignore, Log, Resend};
 
@@ -48,9 +49,10 @@ pub(super) fn applications() -> BoxedStrategy<Applications> {
     });
 
     let on_send_error = prop_oneof![17 => Just(Log), 2 => Just(Resend), 1 => Just(Ignore)];
-    let queue = weighted(0.1, 1..200_usize);
-    let checkpoint_interval = weighted(0.1, 100..8_000_u64);
-    (on_send_error, queue, checkpoint_interval, weighted(0.15, failure))
+    let queue = features.details(Feature::MemberQueue, 1..200_usize);
+    let checkpoint_interval = features.details(Feature::Checkpoints, 100..8_000_u64);
+    let failure = features.details(Feature::ProcessingFails, failure);
+    (on_send_error, queue, checkpoint_interval, failure)
         .prop_map(|(on_send_error, queue, checkpoint_interval, failure)| Applications {
             on_send_error,
             queue,

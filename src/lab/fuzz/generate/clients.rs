@@ -1,5 +1,4 @@
-//! Puts clients into situations that independent faults rarely cause. These are drawn with the
-//! operations, so a seed keeps the rest of its scenario.
+//! Puts clients into situations that independent faults rarely cause.
 
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 
 use super::{Pace, at_time, requests};
+use crate::features::{Feature, Features};
 
 /// More than Kafka's default retention.
 const TEN_DAYS_NS: i64 = 10 * 86_400 * 1_000_000_000;
@@ -27,12 +27,12 @@ pub(super) struct Clients {
 }
 
 prop_compose! {
-    pub(super) fn clients()(
+    pub(super) fn clients(features: Features)(
         polls in prop::option::weighted(0.1, 1..=5_usize),
-        restarts_in_rebalance in prop::bool::weighted(0.1),
-        falls_behind_replica in prop::bool::weighted(0.02),
         after in 500..4_000_u64,
     ) -> Clients {
+        let restarts_in_rebalance = features.has(Feature::RestartInRebalance);
+        let falls_behind_replica = features.has(Feature::ExpiredOnFollower);
         Clients { polls, restarts_in_rebalance, falls_behind_replica, after }
     }
 }

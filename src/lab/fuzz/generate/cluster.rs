@@ -17,8 +17,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::episodes::Episode;
-use super::faults::Kind;
 use super::{Pace, Profile, Shape, concatenated, groups};
+use crate::features::Feature;
 
 /// A configuration key with a value, or neither.
 pub(super) type Choice = Option<(&'static str, String)>;
@@ -123,12 +123,7 @@ pub(super) fn slowest_link(cluster: &Cluster) -> Duration {
 /// In some scenarios, moves one broker far from all others, from one of them, or from the
 /// controller. It then always lags a little behind the leader.
 fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
-    let weight = match shape.profile {
-        Profile::Replication | Profile::Share => 30,
-        Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => 12,
-        Profile::Groups => 6,
-    };
-    if shape.brokers == 1 {
+    if !shape.features.has(Feature::FarBroker) {
         return Just(Vec::new()).boxed();
     }
 
@@ -162,7 +157,7 @@ fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
             ends.into_iter().map(link).collect()
         },
     );
-    prop_oneof![100 - weight => Just(Vec::new()), weight => far].boxed()
+    far.boxed()
 }
 
 /// Assigns brokers to two or three racks, round-robin.
@@ -170,12 +165,7 @@ pub(super) fn racks(brokers: u32) -> BoxedStrategy<Vec<String>> {
     let spread = move |racks: usize| {
         (0..brokers as usize).map(move |broker| ["a", "b", "c"][broker % racks].to_owned())
     };
-    let named = (2..=3_usize).prop_map(move |racks| spread(racks).collect());
-    if brokers < 3 {
-        Just(Vec::new()).boxed()
-    } else {
-        prop_oneof![7 => Just(Vec::new()), 1 => named].boxed()
-    }
+    (2..=3_usize).prop_map(move |racks| spread(racks).collect()).boxed()
 }
 
 /// Wall clocks that are wrong from the start, of a few brokers in a few scenarios.
@@ -186,12 +176,7 @@ fn clocks(shape: &Shape) -> BoxedStrategy<Vec<ClockSetting>> {
     let clock = (1..=shape.brokers, offset).prop_map(|(broker, offset_ns)| {
         vec![ClockSetting { target: Target::Broker(broker), offset_ns, drift_ppm: 0 }]
     });
-    match shape.profile {
-        Profile::Replication | Profile::Share | Profile::Groups => Just(Vec::new()).boxed(),
-        Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => {
-            prop_oneof![12 => Just(Vec::new()), 1 => clock].boxed()
-        }
-    }
+    if shape.features.has(Feature::WrongClock) { clock.boxed() } else { Just(Vec::new()).boxed() }
 }
 
 /// The timeout values from which a cluster of one pace chooses.
@@ -272,7 +257,8 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     let min_insync = (1..=min_insync).prop_map(|n| Some(("min.insync.replicas", n.to_string())));
     let min_insync = prop_oneof![1 => Just(None), 4 => min_insync];
 
-    let unclean = sometimes(8, "unclean.leader.election.enable", &["true"]);
+    let unclean = Just(("unclean.leader.election.enable", "true".to_owned()));
+    let unclean = shape.features.details(Feature::UncleanElections, unclean);
     let flush = sometimes(flush, "flush.messages", &["1", "1", "3", "20"]);
     let segment = if shape.compacts { 100 } else { segment };
     let segment = sometimes(segment, "segment.bytes", &["400", "1000", "4000", "20000"]);
@@ -292,16 +278,6 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
 
 /// Draws the settings of retention and compaction.
 fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
-    // Bit rot and wrong clocks can mislead retention.
-    let is_misled = shape.episode == Some(Episode::Rot)
-        || [Kind::BitRot, Kind::MoveClock].iter().any(|kind| shape.kinds.contains(kind));
-    let weight = match shape.profile {
-        Profile::Replication | Profile::Share | Profile::Groups => return Just(Vec::new()).boxed(),
-        Profile::Storage if is_misled => 75,
-        Profile::Storage => 45,
-        Profile::Transactions | Profile::All | Profile::Mirror => 15,
-    };
-
     let compaction = if shape.compacts {
         let ratio = select(&["0", "0.1", "0.5"][..]);
         let retention = select(&["0", "1000", "86400000"][..]);
@@ -337,8 +313,13 @@ fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
             set("log.flush.start.offset.checkpoint.interval.ms", interval),
         ]
     });
-    let tasks = prop_oneof![100 - weight => Just(Vec::new()), weight => tasks];
-    concatenated(compaction, tasks)
+
+    // A rotten time index matters only to retention.
+    if shape.features.has(Feature::RetentionChecks) || shape.episode == Some(Episode::Rot) {
+        concatenated(compaction, tasks)
+    } else {
+        compaction
+    }
 }
 
 fn disk() -> BoxedStrategy<DiskSpeed> {

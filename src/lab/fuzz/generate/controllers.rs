@@ -1,5 +1,4 @@
-//! Three controllers in some scenarios, and faults that hit them. They are drawn after everything
-//! else, so that a seed keeps the rest of its scenario.
+//! Draws three controllers, and faults that hit them.
 
 use std::time::Duration;
 
@@ -14,8 +13,6 @@ use super::cluster::slowest_link;
 use super::{Pace, at_time};
 
 const COUNT: u32 = 3;
-/// The percentage of scenarios with three controllers.
-const WEIGHT: u32 = 20;
 
 /// The faults of the controllers.
 #[derive(Clone, Debug)]
@@ -23,7 +20,7 @@ pub(super) struct Controllers {
     faults: Vec<Fault>,
 }
 
-pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
+pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Controllers> {
     let action = select(vec![
         Action::Process(ProcessAction::Crash),
         Action::Process(ProcessAction::Crash),
@@ -59,10 +56,7 @@ pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
         },
     );
 
-    let faults = prop::collection::vec(fault, 1..=4);
-    (0..100_u32, faults)
-        .prop_map(|(draw, faults)| if draw < WEIGHT { Some(Controllers { faults }) } else { None })
-        .boxed()
+    prop::collection::vec(fault, 1..=4).prop_map(|faults| Controllers { faults }).boxed()
 }
 
 impl Controllers {

@@ -1,5 +1,5 @@
 //! Settings and coincidences that the other parts never draw, and in which careless code goes
-//! wrong. They are drawn with the operations, so a seed keeps the rest of its scenario.
+//! wrong.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Pace, at_time, request_of};
+use crate::features::{Feature, Features};
 
 #[derive(Clone, Debug)]
 pub(super) struct Corners {
@@ -40,11 +41,11 @@ struct HiddenIsrChange {
 }
 
 prop_compose! {
-    pub(super) fn corners()(
-        overrides in prop::option::weighted(0.1, topic_overrides()),
-        id_block in prop::option::weighted(0.1, 1..=2),
-        hidden_isr_change in prop::option::weighted(0.05, hidden_isr_change()),
-        throttle in prop::option::weighted(0.04, 5..40_u64),
+    pub(super) fn corners(features: Features)(
+        overrides in features.details(Feature::TopicOverrides, topic_overrides()),
+        id_block in features.details(Feature::SmallIdBlocks, 1..=2),
+        hidden_isr_change in features.details(Feature::HiddenIsrChange, hidden_isr_change()),
+        throttle in features.details(Feature::ReplicationThrottle, 5..40_u64),
     ) -> Corners {
         Corners { overrides, id_block, hidden_isr_change, throttle }
     }

@@ -21,6 +21,7 @@ use proptest::sample::{Index, select, subsequence};
 
 use super::aim::{Aim, aim};
 use super::{Pace, Profile, Shape, at_time, concatenated, episodes, requests};
+use crate::features::{Feature, Features};
 
 /// The kinds of faults. Swarm testing enables a subset for each scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,7 +93,7 @@ impl Kind {
         Kind::DeleteRecords,
     ];
     /// The faults that end a process or its connections at once.
-    const ABRUPT: [Kind; 6] =
+    pub const ABRUPT: [Kind; 6] =
         [Kind::Crash, Kind::PowerLoss, Kind::Restart, Kind::Pause, Kind::Isolate, Kind::CrashLoop];
     /// The faults that break a disk or a clock.
     const BREAKING: [Kind; 6] = [
@@ -113,39 +114,72 @@ pub(super) enum Regime {
     FewLong,
 }
 
-/// Draws a subset of the profile's kinds. It has few or no disk-breaking kinds, because the losses
-/// that they allow hide real bugs. With `compacts` it omits rot, which the cleaner would give a
-/// valid CRC, and DeleteRecords, which is rejected.
+/// The features that are a kind of fault.
+const FEATURED: [(Feature, Kind); 8] = [
+    (Feature::FailingDisk, Kind::FailingDisk),
+    (Feature::LyingDisk, Kind::LyingDisk),
+    (Feature::BitRot, Kind::BitRot),
+    (Feature::DropCache, Kind::DropCache),
+    (Feature::ReplaceDisk, Kind::ReplaceDisk),
+    (Feature::ClockStep, Kind::MoveClock),
+    (Feature::CreatePartitions, Kind::CreatePartitions),
+    (Feature::DeleteRecords, Kind::DeleteRecords),
+];
+
+fn featured_kinds(features: Features) -> impl Iterator<Item = Kind> {
+    FEATURED.into_iter().filter(move |(feature, _)| features.has(*feature)).map(|(_, kind)| kind)
+}
+
+/// Draws the kinds of a generated scenario: some common ones, and those of its features.
+pub(super) fn kinds_with(profile: Profile, features: Features) -> BoxedStrategy<Vec<Kind>> {
+    let mut common = common_kinds(profile, features.has(Feature::Compaction));
+    if features.has(Feature::CombinedRoles) {
+        common.retain(|kind| *kind != Kind::SlowDisk);
+    }
+
+    let all = common.len();
+    concatenated(subsequence(common, 1..=all), Just(Vec::from_iter(featured_kinds(features))))
+}
+
+/// Draws one fault for each feature that is a kind of fault. Among twenty enabled kinds, it would
+/// otherwise often be missing.
+pub(super) fn featured(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
+    let of_kind = |kind| draft(&Shape { kinds: vec![kind], ..shape.clone() }, clients);
+    Vec::from_iter(featured_kinds(shape.features).map(of_kind)).boxed()
+}
+
+/// Draws the kinds for a user's scenario. Few or none break disks, because the losses that they
+/// allow hide real bugs. With `compacts` it omits rot, which the cleaner would give a valid CRC.
 pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>> {
-    let (common, breaking_percent) = match profile {
-        Profile::Replication | Profile::Share => (Kind::REPLICATION.to_vec(), 0),
-        Profile::Storage => (Kind::STORAGE.to_vec(), 60),
-        Profile::Groups | Profile::Transactions | Profile::All => (
-            [&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig]]
-                .concat(),
-            25,
-        ),
-        Profile::Mirror => (
-            [
-                &Kind::REPLICATION[..],
-                &[Kind::CreatePartitions, Kind::Reassign, Kind::DeleteRecords],
-            ]
-            .concat(),
-            0,
-        ),
+    let breaking_percent = match profile {
+        Profile::Replication | Profile::Share | Profile::Mirror => 0,
+        Profile::Storage => 60,
+        Profile::Groups | Profile::Transactions | Profile::All => 25,
     };
 
     // `__consumer_offsets` is compacted too.
     let compacts = compacts || profile == Profile::Groups;
     let breaking: Vec<Kind> =
         Kind::BREAKING.into_iter().filter(|kind| !compacts || *kind != Kind::BitRot).collect();
-    let common: Vec<Kind> =
-        common.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect();
+    let common = common_kinds(profile, compacts);
 
     let few = subsequence(breaking, 1..=3);
     let breaking = prop_oneof![100 - breaking_percent => Just(Vec::new()), breaking_percent => few];
     let all = common.len();
     concatenated(subsequence(common, 1..=all), breaking)
+}
+
+/// The kinds from which every scenario of a profile draws. A compacted topic rejects DeleteRecords.
+fn common_kinds(profile: Profile, compacts: bool) -> Vec<Kind> {
+    let with_operators =
+        |last| [&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, last]].concat();
+    let kinds = match profile {
+        Profile::Replication | Profile::Share => Kind::REPLICATION.to_vec(),
+        Profile::Storage => Kind::STORAGE.to_vec(),
+        Profile::Groups | Profile::Transactions | Profile::All => with_operators(Kind::AlterConfig),
+        Profile::Mirror => with_operators(Kind::DeleteRecords),
+    };
+    kinds.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect()
 }
 
 pub(super) fn regime() -> BoxedStrategy<Regime> {
@@ -187,56 +221,6 @@ pub(super) fn draft(shape: &Shape, clients: &[String]) -> BoxedStrategy<Draft> {
         .prop_map(|(start, kind, aim, duration)| {
             Draft::Fault(Box::new(Single { start, kind, aim, duration }))
         })
-        .boxed()
-}
-
-/// Varies a schedule: drops some faults, changes the times of others, and inserts up to three new
-/// ones.
-pub(super) fn varied(
-    drafts: Vec<Draft>,
-    shape: &Shape,
-    clients: &[String],
-) -> BoxedStrategy<Vec<Draft>> {
-    let changes: Vec<_> = drafts
-        .iter()
-        .map(|draft| (prop::bool::weighted(0.9), vec(change(), draft.len())))
-        .collect();
-    let new = vec((any::<Index>(), draft(shape, clients)), 0..=3);
-
-    (changes, new)
-        .prop_map(move |(changes, new)| {
-            let mut varied = Vec::new();
-            for (draft, (stays, changes)) in drafts.iter().zip(changes) {
-                if stays {
-                    varied.push(draft.clone().changed(&changes));
-                }
-            }
-            for (place, draft) in &new {
-                varied.insert(place.index(varied.len() + 1), draft.clone());
-            }
-            varied
-        })
-        .boxed()
-}
-
-/// Scale factors for the times of a fault, in per cent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Change {
-    /// For a fixed start time.
-    at: u32,
-    /// For the delay after a trigger.
-    wait: u32,
-    /// For the delay that the fault causes.
-    by: u32,
-    /// For its duration.
-    lasts: u32,
-}
-
-fn change() -> BoxedStrategy<Change> {
-    let percent = || prop_oneof![1 => Just(100_u32), 1 => 50..=200_u32];
-    let at = prop_oneof![1 => Just(100_u32), 1 => 85..=105_u32];
-    (at, percent(), percent(), percent())
-        .prop_map(|(at, wait, by, lasts)| Change { at, wait, by, lasts })
         .boxed()
 }
 
@@ -332,7 +316,7 @@ fn start(shape: &Shape) -> BoxedStrategy<Start> {
     .boxed()
 }
 
-fn duration(shape: &Shape) -> BoxedStrategy<Option<Duration>> {
+pub(super) fn duration(shape: &Shape) -> BoxedStrategy<Option<Duration>> {
     let pace = shape.pace;
     let longest = match shape.regime {
         Regime::ManyShort => 1_500_u64,
@@ -360,49 +344,6 @@ pub(super) struct Single {
     kind: Kind,
     aim: Aim,
     duration: Option<Duration>,
-}
-
-impl Draft {
-    /// The number of faults.
-    fn len(&self) -> usize {
-        match self {
-            Draft::Fault(_) => 1,
-            Draft::Episode(faults) => faults.len(),
-        }
-    }
-
-    /// Applies one change to each of its faults.
-    fn changed(self, changes: &[Change]) -> Draft {
-        match self {
-            Draft::Fault(single) => {
-                let Single { start, kind, mut aim, duration } = *single;
-                let Change { at, wait, by, lasts } = changes[0];
-                let start = match start {
-                    Start::At(time) => Start::At(time * at / 100),
-                    Start::After { back, ended, by } => {
-                        Start::After { back, ended, by: by * wait / 100 }
-                    }
-                    Start::On { state, after } => Start::On { state, after: after * wait / 100 },
-                };
-                aim.by = aim.by * by / 100;
-                let duration = duration.map(|duration| duration * lasts / 100);
-                Draft::Fault(Box::new(Single { start, kind, aim, duration }))
-            }
-            Draft::Episode(mut faults) => {
-                for (fault, Change { at, wait, by, lasts }) in faults.iter_mut().zip(changes) {
-                    if let When::At(time) = &mut fault.when {
-                        *time = *time * *at / 100;
-                    }
-                    fault.after = fault.after * *wait / 100;
-                    if let Some(late) = fault.action.severity() {
-                        *late = *late * *by / 100;
-                    }
-                    fault.duration = fault.duration.map(|duration| duration * *lasts / 100);
-                }
-                Draft::Episode(faults)
-            }
-        }
-    }
 }
 
 /// Resolves drafts into a schedule.

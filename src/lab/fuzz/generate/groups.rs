@@ -19,6 +19,7 @@ use proptest::sample::select;
 
 use super::cluster::{Choice, set, slowest_link, sometimes};
 use super::{Pace, Profile, Shape, concatenated, workloads};
+use crate::features::{Feature, Features};
 
 /// The requests from members to coordinators. Repeated entries are drawn more often.
 pub(super) const REQUESTS: [ApiKey; 12] = [
@@ -62,21 +63,17 @@ enum Protocols {
 }
 
 /// The groups of a scenario.
-pub(super) fn names(profile: Profile) -> BoxedStrategy<Vec<String>> {
-    match profile {
-        Profile::Groups => {
-            let names =
-                prop_oneof![4 => Just(vec!["billing"]), 1 => Just(vec!["billing", "audit"])];
-            names.prop_map(|names| names.into_iter().map(str::to_owned).collect()).boxed()
-        }
-        Profile::Transactions => {
-            prop_oneof![1 => Just(Vec::new()), 1 => Just(vec!["billing".to_owned()])].boxed()
-        }
-        Profile::All => {
-            prop_oneof![3 => Just(Vec::new()), 2 => Just(vec!["billing".to_owned()])].boxed()
-        }
-        Profile::Mirror => prop_oneof![1 => Just(Vec::new()), 5 => names(Profile::Groups)].boxed(),
-        Profile::Replication | Profile::Share | Profile::Storage => Just(Vec::new()).boxed(),
+pub(super) fn names(profile: Profile, features: Features) -> BoxedStrategy<Vec<String>> {
+    if !features.has(Feature::Groups) {
+        return Just(Vec::new()).boxed();
+    }
+
+    let one = Just(vec!["billing".to_owned()]);
+    let two = Just(vec!["billing".to_owned(), "audit".to_owned()]);
+    if matches!(profile, Profile::Groups | Profile::Mirror) {
+        prop_oneof![4 => one, 1 => two].boxed()
+    } else {
+        one.boxed()
     }
 }
 
@@ -197,22 +194,21 @@ pub(super) fn allow_for_latency(cluster: &mut Cluster, workloads: &mut [Workload
     }
 }
 
-/// One producer per topic, and members.
+/// Draws members, and at least one producer for each topic.
 pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
     let topics: Vec<String> = shape.topics.iter().map(|topic| topic.name.clone()).collect();
-    let produce: Vec<_> = topics
-        .iter()
-        .enumerate()
-        .map(|(at, topic)| workloads::producer(at + 1, topics.len(), topic.clone(), shape))
+    let producers = if shape.features.has(Feature::SeveralIds) { 2 } else { topics.len() };
+    let produce: Vec<_> = (0..producers)
+        .map(|at| workloads::producer(at + 1, producers, topics[at % topics.len()].clone(), shape))
         .collect();
 
     let pace = shape.pace;
     let groups = shape.groups.clone();
-    let protocols = prop_oneof![
-        5 => Just(Protocols::Classic),
-        3 => Just(Protocols::Consumer),
-        2 => Just(Protocols::Either),
-    ];
+    let protocols = if shape.features.has(Feature::ConsumerProtocol) {
+        prop_oneof![3 => Just(Protocols::Consumer), 2 => Just(Protocols::Either)].boxed()
+    } else {
+        Just(Protocols::Classic).boxed()
+    };
     let settings = vec((protocols, select(&STRATEGIES[..])), groups.len());
     let members_max: usize = if shape.profile == Profile::Mirror { 2 } else { 5 };
     let members = (1..=members_max, settings).prop_flat_map(move |(more, settings)| {

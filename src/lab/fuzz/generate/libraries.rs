@@ -9,9 +9,9 @@ use proptest::prelude::*;
 #[derive(Clone, Debug)]
 pub(super) struct Libraries(Vec<(usize, bool)>);
 
-pub(super) fn libraries() -> BoxedStrategy<Option<Libraries>> {
+pub(super) fn libraries() -> BoxedStrategy<Libraries> {
     let one = (0..ClientProfile::all().len(), any::<bool>());
-    prop::option::weighted(0.3, prop::collection::vec(one, 1..4).prop_map(Libraries)).boxed()
+    prop::collection::vec(one, 1..4).prop_map(Libraries).boxed()
 }
 
 /// The keys that decide the outcome, and that users most often leave at the default of their

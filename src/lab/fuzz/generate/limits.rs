@@ -1,6 +1,5 @@
 //! Draws settings under which clients meet a limit that they otherwise never reach, and settings
-//! that change on all brokers at once. They are drawn with the operations, so a seed keeps the rest
-//! of its scenario.
+//! that change on all brokers at once.
 
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ pub(super) enum Limit {
     },
 }
 
-pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
+pub(super) fn limits() -> BoxedStrategy<Limit> {
     let properties = vec![
         ("min.insync.replicas", "1"),
         ("min.insync.replicas", "2"),
@@ -48,7 +47,7 @@ pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
         1 => (select(properties), 0..25_000_u64)
             .prop_map(|((key, value), at)| Limit::Changed { key, value, at }),
     ];
-    prop::option::weighted(0.07, limit).boxed()
+    limit.boxed()
 }
 
 impl Limit {

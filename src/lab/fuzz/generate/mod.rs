@@ -7,6 +7,8 @@
 //! time. The cluster has a pace, with timeouts from Kafka's defaults down to a fiftieth of them, so
 //! a run has one election or thirty. Half of the scenarios aim most faults at one broker, so that
 //! repeated faults on one replica are not left to luck.
+//!
+//! [`features`](crate::features) chooses the optional parts of a scenario, and `draft` joins them.
 
 mod absence;
 mod addresses;
@@ -18,6 +20,7 @@ mod commands;
 mod controllers;
 mod corners;
 mod disks;
+mod draft;
 mod episodes;
 mod faults;
 mod groups;
@@ -35,6 +38,7 @@ mod shares;
 mod tolerated;
 mod topics;
 mod transactions;
+mod variation;
 mod workloads;
 
 use std::collections::BTreeSet;
@@ -42,31 +46,25 @@ use std::fmt::Debug;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use absence::Absence;
-use addresses::Addresses;
 pub use commands::command_faults;
-use controllers::Controllers;
 use episodes::Episode;
-use faultline_config::ReplicaSelector;
 use faultline_protocol::topic_of;
-use faultline_scenario::{
-    Cluster, Fault, Messages, Scenario, Target, Topic, Variant, When, Workload,
-};
+use faultline_scenario::{Fault, Messages, Scenario, Target, Topic, Variant, When, Workload};
 use faultline_world::sim::Direction;
 use faults::{Kind, Regime};
 use kafka_protocol::messages::ApiKey;
-use mirror::Mirroring;
 pub use playable::{ends_soon, playable};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 pub use tolerated::{end_of_load, longest_limit};
-use topics::Recreation;
-use transactions::Transactions;
+use variation::VARIATION;
+pub use variation::variation;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Profile, reparsed, single};
+use crate::features::{Feature, Features, planned};
 
 /// The time scale of a scenario: its timeouts, and the length and spacing of its faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -100,6 +98,8 @@ impl Pace {
 #[derive(Clone, Debug)]
 struct Shape {
     profile: Profile,
+    /// The shape of a user's scenario has none.
+    features: Features,
     pace: Pace,
     brokers: u32,
     topics: Vec<Topic>,
@@ -139,149 +139,51 @@ impl Shape {
 
 /// Generates the scenario of `seed` in `profile`. The scenario runs with the same seed.
 ///
-/// Seeds of 2^48 and above are variations of another seed's scenario ([`variation`]).
+/// Seeds of 2^48 and above are [variations](variation()), which run with their original's seed.
 pub fn scenario(profile: Profile, seed: u64) -> Scenario {
-    let drawn = draw(&drafts(profile), profile, seed % VARIATION);
-    let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
-    // No scenario has this seed, so the stream is another one.
-    let additions = draw(&additions(profile), profile, !(seed % VARIATION));
-    Scenario { seed, ..drawn.scenario(additions) }
+    let (shape, original) = original(profile, seed % VARIATION);
+    if seed < VARIATION {
+        return original;
+    }
+    draw(&variation::futures(original, &shape, seed), profile, seed)
 }
 
-/// The parts of a scenario that have their own random stream. A new part goes last, so that the
-/// others keep their values.
-#[derive(Clone, Debug)]
-struct Additions {
-    operations: operations::Operations,
-    clients: clients::Clients,
-    corners: corners::Corners,
-    snapshots: quorum::Snapshots,
-    voter_changes: Option<quorum::VoterChanges>,
-    limit: Option<limits::Limit>,
-    quiet: Option<quiet::Quiet>,
-    reassignments: Option<reassignments::Reassignments>,
-    /// The number of records that the logs hold at time zero.
-    past: Option<u64>,
-    libraries: Option<libraries::Libraries>,
-    rejections: Vec<rejections::Rejected>,
-    applications: applications::Applications,
-    moments: moments::Moments,
-    /// The producers send only one in so many of their records.
-    thinning: u64,
-    shares: Option<shares::Shares>,
+/// Whether a seed is reserved for a calm run. The other seeds have all pairs of features.
+pub fn is_calm(profile: Profile, seed: u64) -> bool {
+    profile == Profile::All && seed < VARIATION && seed % 10 >= 7
 }
 
-fn additions(profile: Profile) -> BoxedStrategy<Additions> {
-    let drawn = (
-        operations::operations(),
-        clients::clients(),
-        corners::corners(),
-        quorum::snapshots(),
-        quorum::voter_changes(),
-        limits::limits(),
-        quiet::quiet(),
-        reassignments::reassignments(),
-        prop::option::weighted(0.15, 1..200_u64),
-        (libraries::libraries(), rejections::rejections(), applications::applications()),
-        (moments::moments(), workloads::thinning(profile), shares::shares(profile)),
-    );
-
-    let additions = |(
-        operations,
-        clients,
-        corners,
-        snapshots,
-        voter_changes,
-        limit,
-        quiet,
-        reassignments,
-        past,
-        (libraries, rejections, applications),
-        (moments, thinning, shares),
-    )| {
-        Additions {
-            operations,
-            clients,
-            corners,
-            snapshots,
-            voter_changes,
-            limit,
-            quiet,
-            reassignments,
-            past,
-            libraries,
-            rejections,
-            applications,
-            moments,
-            thinning,
-            shares,
-        }
-    };
-    drawn.prop_map(additions).boxed()
+/// Whether the run of a seed can have variations.
+pub fn can_vary(profile: Profile, seed: u64) -> bool {
+    seed < VARIATION && !is_calm(profile, seed)
 }
 
-impl Additions {
-    /// Returns the duration of the scenario.
-    fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
-        workloads::thin(variant, self.thinning);
+/// Draws a scenario with the planned features of its seed. A detail can defeat a feature, as when
+/// no drawn library has transactions, so the details are then drawn again.
+fn original(profile: Profile, seed: u64) -> (Shape, Scenario) {
+    // Nearly all plans succeed within a few attempts, but three features may exclude each other.
+    const ATTEMPTS_MAX: u64 = 30;
 
-        // A run with two clusters costs twice as much, so it leaves the inner life of a cluster to
-        // the other profiles.
-        let is_alone = variant.mirror.is_none();
-        if is_alone {
-            self.moments.apply(variant, pace);
-            self.operations.apply(variant, pace);
-            self.clients.apply(variant, pace);
-            self.corners.apply(variant, pace);
-            self.snapshots.apply(variant);
-            if let Some(changes) = self.voter_changes {
-                changes.apply(variant, pace);
-            }
-            if let Some(reassignments) = self.reassignments {
-                reassignments.apply(variant, pace);
-            }
-            if let Some(limit) = self.limit {
-                limit.apply(variant, pace);
-            }
-            for rejected in self.rejections {
-                rejected.apply(variant, pace);
-            }
+    let features = planned(profile, seed);
+    let drafts = shape_with(profile, features).prop_flat_map(draft::drafts).boxed();
+    let mut attempt = 1;
+    loop {
+        // No variation has such a seed, so each attempt has its own random stream.
+        let draft = draw(&drafts, profile, !(seed + attempt * VARIATION));
+        let shape = draft.shape.clone();
+        let scenario = draft.scenario();
+        if Features::of(&scenario.variants[0]).includes(features) || attempt == ATTEMPTS_MAX {
+            return (shape, Scenario { seed, ..draft::validated(scenario) });
         }
-
-        self.applications.apply(variant, pace);
-        let mut duration = Duration::from_secs(pace.seconds());
-        if is_alone && let Some(quiet) = self.quiet {
-            duration = quiet.apply(variant, pace);
-        }
-        if let Some(records) = self.past
-            && let Some(producer) = workloads::past(&variant.workloads, records)
-        {
-            variant.workloads.push(producer);
-        }
-        if let Some(libraries) = self.libraries {
-            libraries.apply(variant);
-        }
-        if let Some(shares) = self.shares {
-            duration = duration.max(shares.apply(variant, pace));
-        }
-        duration
+        attempt += 1;
     }
 }
-
-/// The seed of variation `number` of the scenario of `seed`. A variation has the same brokers,
-/// topics and clients, and nearly the same faults. A third of them have another configuration. So
-/// they tend to reach the same rare decisions in slightly different ways.
-pub fn variation(seed: u64, number: u16) -> u64 {
-    seed % VARIATION + u64::from(number) * VARIATION
-}
-
-const VARIATION: u64 = 1 << 48;
 
 /// Identifies this version of the generator. If it changes, seeds generate different scenarios.
 pub fn fingerprint(profile: Profile) -> &'static str {
     static DRAWN: [OnceLock<String>; Profile::ALL.len()] = [const { OnceLock::new() }; _];
     DRAWN[profile as usize].get_or_init(|| {
-        let seeds = (1..=16).flat_map(|seed| [seed, variation(seed, 1)]);
+        let seeds = (1..=16).flat_map(|seed| [seed, seed + VARIATION]);
         let drawn: String =
             seeds.map(|seed| faultline_scenario::render(&scenario(profile, seed), &[])).collect();
         format!("{:016x}", xxh3_64(drawn.as_bytes()))
@@ -302,8 +204,9 @@ const USUAL_ACTS: u64 = 50;
 
 /// A strategy for all scenarios of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    (drafts(profile), additions(profile))
-        .prop_map(|(draft, additions)| draft.scenario(additions))
+    shape(profile)
+        .prop_flat_map(draft::drafts)
+        .prop_map(|draft| draft::validated(draft.scenario()))
         .boxed()
 }
 
@@ -403,6 +306,7 @@ fn shape_of(
     drawn
         .prop_map(move |(kinds, regime, episode, focus)| Shape {
             profile,
+            features: Features::NONE,
             pace,
             brokers: cluster.brokers,
             topics: topics.clone(),
@@ -416,194 +320,6 @@ fn shape_of(
             episode,
         })
         .boxed()
-}
-
-/// The parts of a scenario, as they are drawn.
-#[derive(Clone, Debug)]
-struct Draft {
-    shape: Shape,
-    cluster: Cluster,
-    workloads: Vec<Workload>,
-    faults: Vec<faults::Draft>,
-    absence: Option<Absence>,
-    transactions: Option<Transactions>,
-    controllers: Option<Controllers>,
-    recreation: Option<Recreation>,
-    addresses: Option<Addresses>,
-    mirroring: Option<Mirroring>,
-}
-
-fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
-    let setup = |shape: Shape| {
-        (Just(shape.clone()), cluster::cluster(&shape), workloads::workloads(&shape))
-    };
-    let parts = shape(profile).prop_flat_map(setup).boxed().prop_flat_map(
-        move |(shape, cluster, workloads)| {
-            let faults = faults::drafts(&shape, &clients(&workloads));
-            let absence = absence::absence(&shape);
-            let transactions = transactions::transactions(&shape);
-            let recreation = match profile {
-                Profile::Groups | Profile::All | Profile::Mirror | Profile::Share => {
-                    topics::recreation(shape.pace, shape.brokers)
-                }
-                Profile::Replication | Profile::Storage | Profile::Transactions => {
-                    Just(None).boxed()
-                }
-            };
-            let addresses = match profile {
-                Profile::Groups | Profile::Transactions | Profile::All => {
-                    addresses::addresses(shape.pace, shape.brokers)
-                }
-                // These profiles concentrate on what happens between brokers, or between clusters.
-                Profile::Replication | Profile::Share | Profile::Storage | Profile::Mirror => {
-                    Just(None).boxed()
-                }
-            };
-            let (controllers, mirroring) = match profile {
-                Profile::Mirror => (
-                    Just(None).boxed(),
-                    mirror::mirroring(&shape, &workloads).prop_map(Some).boxed(),
-                ),
-                _ => (controllers::controllers(shape.pace), Just(None).boxed()),
-            };
-
-            let late = (controllers, recreation, addresses, mirroring);
-            (Just(shape), Just(cluster), Just(workloads), faults, absence, transactions, late)
-        },
-    );
-
-    let draft = |(shape, cluster, workloads, faults, absence, transactions, late)| {
-        let (controllers, recreation, addresses, mirroring) = late;
-        Draft {
-            shape,
-            cluster,
-            workloads,
-            faults,
-            absence,
-            transactions,
-            controllers,
-            recreation,
-            addresses,
-            mirroring,
-        }
-    };
-    parts.prop_map(draft).boxed()
-}
-
-impl Draft {
-    /// Varies the faults, and sometimes redraws the cluster's settings.
-    fn varied(self) -> BoxedStrategy<Draft> {
-        let faults = faults::varied(self.faults.clone(), &self.shape, &clients(&self.workloads));
-        let cluster =
-            prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
-        let absence = self.absence.as_ref().map_or_else(|| Just(None).boxed(), Absence::varied);
-        (faults, cluster, absence)
-            .prop_map(move |(faults, cluster, absence)| Draft {
-                faults,
-                cluster,
-                absence,
-                ..self.clone()
-            })
-            .boxed()
-    }
-
-    fn scenario(self, additions: Additions) -> Scenario {
-        let Draft {
-            mut shape,
-            mut cluster,
-            mut workloads,
-            faults,
-            absence,
-            transactions,
-            controllers,
-            recreation,
-            addresses,
-            mirroring,
-        } = self;
-
-        if let Some(absence) = &absence {
-            absence.configure(&mut cluster);
-        }
-        groups::allow_for_latency(&mut cluster, &mut workloads);
-        read_from_closest_replica(&mut cluster, &mut workloads);
-
-        // Each of these features changes the setup, and brings faults of its own.
-        let mut feature_faults = Vec::new();
-        if let Some(absence) = absence {
-            let end = Duration::from_secs(shape.pace.seconds());
-            feature_faults.extend(absence.apply(&mut cluster, &mut workloads, end));
-        }
-        if let Some(transactions) = transactions {
-            feature_faults.extend(transactions.apply(
-                &mut cluster,
-                &mut shape.topics,
-                &mut workloads,
-            ));
-        }
-        if let Some(controllers) = controllers {
-            feature_faults.extend(controllers.join(&mut cluster, shape.pace));
-        }
-        let mut is_recreation_alone = false;
-        if let Some(recreation) = recreation {
-            is_recreation_alone = recreation.is_alone && mirroring.is_none();
-            feature_faults.extend(recreation.apply(&mut cluster, &shape.topics, &workloads));
-        }
-        if let Some(addresses) = addresses {
-            feature_faults.push(addresses.change(&cluster, &mut workloads));
-        }
-
-        let mut faults = faults::schedule(faults, &shape);
-        faults.extend(feature_faults);
-
-        let mut variant = Variant {
-            tolerance: None,
-            point: Vec::new(),
-            mirror: None,
-            cluster,
-            topics: shape.topics,
-            workloads,
-            faults,
-            expect: Vec::new(),
-        };
-        if let Some(mirroring) = mirroring {
-            mirroring.apply(&mut variant);
-        }
-        let duration = additions.apply(&mut variant, shape.pace);
-
-        let changes_topics = |fault: &Fault| fault.action.changes_topics();
-        if is_recreation_alone && variant.faults.iter().any(changes_topics) {
-            variant.faults.retain(changes_topics);
-        }
-
-        let drawn = Scenario {
-            name: "generated".to_owned(),
-            file: String::new(),
-            title: format!("Generated by the fuzzer, profile {}.", shape.profile.name()),
-            duration: Some(duration),
-            seed: 1,
-            matrix: Vec::new(),
-            variants: vec![variant],
-            notes: Vec::new(),
-        };
-        let text = faultline_scenario::render(&drawn, &[]);
-        faultline_scenario::parse(&drawn.name, &drawn.file, &text).unwrap_or_else(|error| {
-            panic!("a drawn scenario is valid: {}\n{text}", error.render(false, 120))
-        })
-    }
-}
-
-/// If brokers have racks, spreads the consumers over them, so that each reads from its rack's
-/// replica (KIP-392).
-fn read_from_closest_replica(cluster: &mut Cluster, workloads: &mut [Workload]) {
-    if !cluster.rack_aware || cluster.racks.is_empty() {
-        return;
-    }
-    cluster.config.replica_selector = ReplicaSelector::RackAware;
-    for (number, workload) in workloads.iter_mut().enumerate() {
-        if let Some(config) = workload.consumer_config_mut() {
-            config.client_rack.clone_from(&cluster.racks[number % cluster.racks.len()]);
-        }
-    }
 }
 
 /// The start of a fault at a fixed time.
@@ -635,12 +351,47 @@ fn clients(workloads: &[Workload]) -> Vec<String> {
 
 /// Removes bit rot if there are groups, because the cleaner of `__consumer_offsets` would give it a
 /// valid CRC.
-#[allow(clippy::ptr_arg, reason = "the type of what is drawn follows from it")]
-fn without_rot(kinds: Vec<Kind>, groups: &Vec<String>) -> Vec<Kind> {
+fn without_rot(kinds: Vec<Kind>, groups: &[String]) -> Vec<Kind> {
     kinds.into_iter().filter(|kind| groups.is_empty() || *kind != Kind::BitRot).collect()
 }
 
 fn shape(profile: Profile) -> BoxedStrategy<Shape> {
+    let seeds = (0..VARIATION).no_shrink();
+    seeds.prop_flat_map(move |seed| shape_with(profile, planned(profile, seed))).boxed()
+}
+
+prop_compose! {
+    fn shape_with(profile: Profile, features: Features)(brokers in brokers(profile, features))(
+        brokers in Just(brokers),
+        pace in pace(profile, features),
+        topics in cluster::topics(profile, brokers),
+        log_dirs in features.details(Feature::LogDirs, 2..=3_u32),
+        racks in features.details(Feature::Racks, cluster::racks(brokers)),
+        groups in groups::names(profile, features),
+        focus in prop::option::of(1..=brokers),
+        kinds in faults::kinds_with(profile, features),
+        regime in faults::regime(),
+        episode in episodes::episodes(profile, features.has(Feature::Compaction)),
+    ) -> Shape {
+        Shape {
+            profile,
+            features,
+            pace,
+            brokers,
+            topics,
+            compacts: features.has(Feature::Compaction),
+            log_dirs: log_dirs.unwrap_or(1),
+            racks: racks.unwrap_or_default(),
+            groups,
+            focus,
+            kinds,
+            regime,
+            episode,
+        }
+    }
+}
+
+fn brokers(profile: Profile, features: Features) -> impl Strategy<Value = u32> {
     let brokers = match profile {
         Profile::Replication | Profile::Share | Profile::Groups => {
             prop_oneof![8 => Just(3), 2 => Just(2), 1 => Just(4), 1 => Just(5)].boxed()
@@ -652,58 +403,24 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
                 .boxed()
         }
     };
-    let pace = match profile {
-        Profile::Mirror => Just(Pace::Swift).boxed(),
-        _ => prop_oneof![3 => Just(Pace::Swift), 2 => Just(Pace::Brisk)].boxed(),
-    };
-    let compacts = match profile {
-        Profile::Replication | Profile::Share | Profile::Groups | Profile::Mirror => {
-            Just(false).boxed()
-        }
-        Profile::Storage | Profile::Transactions | Profile::All => {
-            prop::bool::weighted(0.08).boxed()
-        }
-    };
-    let log_dirs = match profile {
-        Profile::Replication | Profile::Share | Profile::Groups | Profile::Mirror => {
-            Just(1).boxed()
-        }
-        Profile::Storage | Profile::Transactions | Profile::All => {
-            prop_oneof![8 => Just(1), 1 => Just(2), 1 => Just(3_u32)].boxed()
-        }
-    };
 
-    let sized = (brokers, pace, compacts, log_dirs).prop_flat_map(
-        move |(brokers, pace, compacts, log_dirs)| {
-            let topics = cluster::topics(profile, brokers);
-            let focus = prop_oneof![1 => Just(None), 1 => (1..=brokers).prop_map(Some)];
-            let groups = groups::names(profile);
-            let faults = (
-                faults::kinds(profile, compacts),
-                faults::regime(),
-                episodes::episodes(profile, compacts),
-            );
-            let drawn = (topics, faults, focus, cluster::racks(brokers), groups);
-            (Just((brokers, pace, compacts, log_dirs)), drawn)
-        },
-    );
-
-    let shape = move |(
-        (brokers, pace, compacts, log_dirs),
-        (topics, (kinds, regime, episode), focus, racks, groups),
-    )| Shape {
-        kinds: without_rot(kinds, &groups),
-        profile,
-        pace,
-        brokers,
-        topics,
-        compacts,
-        log_dirs,
-        racks,
-        groups,
-        focus,
-        regime,
-        episode,
+    let least = if features.has(Feature::Racks) || features.has(Feature::CombinedRoles) {
+        3
+    } else if features.has(Feature::FarBroker) || features.has(Feature::ExpiredOnFollower) {
+        2
+    } else {
+        1
     };
-    sized.prop_map(shape).boxed()
+    brokers.prop_map(move |brokers| brokers.max(least))
+}
+
+fn pace(profile: Profile, features: Features) -> BoxedStrategy<Pace> {
+    if features.has(Feature::LongFault) {
+        // The short timeouts of a swift cluster make idle time expensive.
+        Just(Pace::Brisk).boxed()
+    } else if profile == Profile::Mirror {
+        Just(Pace::Swift).boxed()
+    } else {
+        prop_oneof![2 => Just(Pace::Swift), 1 => Just(Pace::Brisk)].boxed()
+    }
 }

@@ -1,6 +1,5 @@
 //! Draws operators' actions: changing voters, combining roles, upgrading features, unregistering
-//! brokers, and moving replicas between disks. They use their own random stream, so a seed keeps
-//! the rest of its scenario.
+//! brokers, and moving replicas between disks.
 
 use faultline_config::MetadataVersion;
 use faultline_config::features::{
@@ -13,6 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Pace, at_time};
+use crate::features::{Feature, Features};
 
 #[derive(Clone, Debug)]
 pub(super) struct Operations {
@@ -39,12 +39,17 @@ enum QuorumChange {
     Upgrade,
 }
 
-const QUORUM_CHANGES: &[QuorumChange] = &[
-    QuorumChange::Combined,
-    QuorumChange::NewController,
-    QuorumChange::NewDisk,
-    QuorumChange::Upgrade,
-];
+fn quorum_change(features: Features) -> BoxedStrategy<QuorumChange> {
+    use QuorumChange::*;
+    if features.has(Feature::CombinedRoles) {
+        Just(Combined).boxed()
+    } else if features.has(Feature::VoterChanges) {
+        // Without one of these orderly changes, the voters change around an election (`quorum`).
+        select(vec![NewController, NewDisk, Upgrade, None]).boxed()
+    } else {
+        Just(None).boxed()
+    }
+}
 
 /// The versions from which a cluster upgrades. Older ones can lose records in a known way
 /// (KIP-903).
@@ -52,14 +57,14 @@ const OLD_VERSIONS: &[MetadataVersion] =
     &[MetadataVersion::REPLICA_EPOCHS, MetadataVersion::DIRECTORIES];
 
 prop_compose! {
-    pub(super) fn operations()(
-        quorum in prop_oneof![Just(QuorumChange::None), select(QUORUM_CHANGES)],
+    pub(super) fn operations(features: Features)(
+        quorum in quorum_change(features),
         number in 1..=3_u32,
-        upgrades_from in prop::option::weighted(0.04, select(OLD_VERSIONS)),
-        moves_replicas in prop::bool::weighted(0.1),
+        upgrades_from in features.details(Feature::MetadataUpgrade, select(OLD_VERSIONS)),
+        moves_replicas in Just(features.has(Feature::MoveReplica)),
         start in 0..14_000_u64,
         interval in 500..6_000_u64,
-        unregisters in prop::bool::weighted(0.02),
+        unregisters in Just(features.has(Feature::UnregisterBroker)),
     ) -> Operations {
         Operations { quorum, number, upgrades_from, moves_replicas, start, interval, unregisters }
     }

@@ -19,9 +19,6 @@ use super::{Pace, at_time};
 const LONG_FAULT: Duration = Duration::from_secs(35);
 const LAG_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The share of scenarios that draw a long fault. It is small, because their runs are much longer.
-const PROBABILITY: f64 = 0.06;
-
 /// A producer sends this many records in each period. That is just often enough: a leader that
 /// appends less often than every two seconds is not checked for lagging followers.
 const RECORDS_PER_PERIOD: u64 = 3;
@@ -48,25 +45,20 @@ enum LongFault {
     CoordinatorCrashes,
 }
 
-pub(super) fn quiet() -> BoxedStrategy<Option<Quiet>> {
+pub(super) fn quiet() -> BoxedStrategy<Quiet> {
     use LongFault::{ControllerIsIsolated, CoordinatorCrashes, FollowersAreCutOff, LeaderCrashes};
     let fault =
         select(vec![LeaderCrashes, FollowersAreCutOff, ControllerIsIsolated, CoordinatorCrashes]);
-    let quiet = (fault, prop::bool::weighted(0.3))
+    let quiet = (fault, prop::bool::weighted(0.6))
         .prop_map(|(fault, is_only_fault)| Quiet { fault, is_only_fault });
-    prop::option::weighted(PROBABILITY, quiet).boxed()
+    quiet.boxed()
 }
 
 impl Quiet {
     /// Adds the long fault at the usual end of the run, slows down all machines, and returns the
-    /// new duration. A swift cluster stays as it is, because its short timeouts make idle time
-    /// expensive.
+    /// new duration.
     pub fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
         let usual = Duration::from_secs(pace.seconds());
-        if pace == Pace::Swift {
-            return usual;
-        }
-
         if self.is_only_fault {
             variant.faults.clear();
         }

@@ -1,5 +1,5 @@
 //! Draws rare events of the metadata log: snapshots (KIP-630), and voter changes around an election
-//! (KIP-853). They are drawn with the operations, so a seed keeps the rest of its scenario.
+//! (KIP-853).
 
 use std::time::Duration;
 
@@ -18,8 +18,6 @@ use super::{Pace, at_time, requests};
 
 #[derive(Clone, Debug)]
 pub(super) struct Snapshots {
-    /// Decides whether the scenario has snapshots: 0 to 99.
-    draw: u32,
     bytes_between: u64,
     retention_bytes: i64,
     segment_ms: u64,
@@ -27,13 +25,12 @@ pub(super) struct Snapshots {
 
 prop_compose! {
     pub(super) fn snapshots()(
-        draw in 0..100_u32,
         // A run writes a few thousand bytes of metadata.
         bytes_between in select(&[1_u64, 300, 1_500][..]),
         retention_bytes in select(&[0_i64, 0, 4_000][..]),
         segment_ms in select(&[500_u64, 60_000][..]),
     ) -> Snapshots {
-        Snapshots { draw, bytes_between, retention_bytes, segment_ms }
+        Snapshots { bytes_between, retention_bytes, segment_ms }
     }
 }
 
@@ -41,13 +38,10 @@ impl Snapshots {
     /// Controllers keep so little of their log that a broker or controller needs a snapshot after a
     /// short absence.
     pub fn apply(self, Variant { cluster, .. }: &mut Variant) {
-        let percent = if cluster.controllers > 1 { 20 } else { 3 };
-        if self.draw < percent {
-            let log = &mut cluster.config.metadata_log;
-            log.bytes_between_snapshots = self.bytes_between;
-            log.retention_bytes = self.retention_bytes;
-            log.segment_ms = self.segment_ms;
-        }
+        let log = &mut cluster.config.metadata_log;
+        log.bytes_between_snapshots = self.bytes_between;
+        log.retention_bytes = self.retention_bytes;
+        log.segment_ms = self.segment_ms;
     }
 }
 
@@ -73,12 +67,8 @@ pub(super) struct VoterChanges {
 /// The number of the controller that starts as an observer.
 const OBSERVER: u32 = 4;
 
-pub(super) fn voter_changes() -> BoxedStrategy<Option<VoterChanges>> {
-    prop::option::weighted(0.3, changes_around_election()).boxed()
-}
-
 prop_compose! {
-    fn changes_around_election()(
+    pub(super) fn voter_changes()(
         start in 0..12_000_u64,
         outage in 1_000..9_000_u64,
         delay in 5..40_u32,

@@ -1,5 +1,5 @@
 //! Draws reassignments that change the number of replicas, replace each other, or are cancelled
-//! halfway (KIP-455). They are drawn with the operations, so a seed keeps the rest of its scenario.
+//! halfway (KIP-455).
 
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant};
@@ -37,7 +37,7 @@ enum Step {
     AllowUncleanElections,
 }
 
-pub(super) fn reassignments() -> BoxedStrategy<Option<Reassignments>> {
+pub(super) fn reassignments() -> BoxedStrategy<Reassignments> {
     let brokers = || (0..5_usize, 1..=4_usize);
     let step = prop_oneof![
         5 => brokers().prop_map(|(first, count)| Step::Move { first, count }),
@@ -55,7 +55,7 @@ pub(super) fn reassignments() -> BoxedStrategy<Option<Reassignments>> {
         (steps, order, 0..8_000_u64, 200..4_000_u64).prop_map(|(steps, order, start, interval)| {
             Reassignments { steps, order, start, interval }
         });
-    prop::option::weighted(0.05, drawn).boxed()
+    drawn.boxed()
 }
 
 /// A move is cancelled when one new replica is in sync and the other is down. If the old replica

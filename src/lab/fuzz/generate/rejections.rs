@@ -37,7 +37,7 @@ pub(super) struct Rejected {
 }
 
 pub(super) fn rejections() -> BoxedStrategy<Vec<Rejected>> {
-    prop_oneof![9 => Just(Vec::new()), 1 => prop::collection::vec(rejected(), 1..5)].boxed()
+    prop::collection::vec(rejected(), 1..5).boxed()
 }
 
 prop_compose! {

@@ -11,12 +11,12 @@ use faultline_scenario::{
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
 use proptest::collection::vec;
-use proptest::option::weighted;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
 use super::cluster::{Choice, set, sometimes};
-use super::{Pace, Profile, at_time, groups, requests};
+use super::{Pace, at_time, groups, requests};
+use crate::features::{Feature, Features};
 
 const GROUP: &str = "jobs";
 const DEAD_LETTERS: &str = "dlq.jobs";
@@ -79,7 +79,7 @@ enum Trouble {
     StateBelowMinIsr,
 }
 
-pub(super) fn shares(profile: Profile) -> BoxedStrategy<Option<Shares>> {
+pub(super) fn shares(features: Features) -> BoxedStrategy<Shares> {
     let broker_keys = vec![
         always("group.share.record.lock.duration.ms", &["1000", "1000", "2000", "5000"]),
         always("group.share.delivery.count.limit", &["2", "2", "3", "5"]),
@@ -95,9 +95,10 @@ pub(super) fn shares(profile: Profile) -> BoxedStrategy<Option<Shares>> {
         sometimes(15, "connections.max.idle.ms", &["1500"]),
         sometimes(50, "share.coordinator.write.timeout.ms", &["1500", "3000"]),
     ];
+    let committed_percent = if features.has(Feature::ReadCommitted) { 100 } else { 20 };
     let group_keys = vec![
         sometimes(60, "share.auto.offset.reset", &["earliest"]),
-        sometimes(50, "share.isolation.level", &["read_committed"]),
+        sometimes(committed_percent, "share.isolation.level", &["read_committed"]),
     ];
 
     let state = (select(&[1, 2, 3, 3, 3][..]), any::<bool>())
@@ -111,12 +112,7 @@ pub(super) fn shares(profile: Profile) -> BoxedStrategy<Option<Shares>> {
         let (topic, broker_keys, group_keys, state, has_dead_letters) = parts;
         Shares { topic, broker_keys, group_keys, state, has_dead_letters, members, troubles }
     });
-
-    match profile {
-        Profile::Share => drawn.prop_map(Some).boxed(),
-        Profile::All => weighted(0.08, drawn).boxed(),
-        _ => Just(None).boxed(),
-    }
+    drawn.boxed()
 }
 
 prop_compose! {

@@ -1,5 +1,4 @@
-//! In some scenarios, deletes a topic while clients use it, and creates it again soon after. This
-//! is drawn last, so a seed keeps the rest of its scenario.
+//! Deletes a topic while clients use it, and creates it again soon after.
 
 use std::time::Duration;
 
@@ -9,11 +8,6 @@ use proptest::sample::Index;
 
 use super::{Pace, at_time};
 
-/// The percentage of scenarios that delete a topic.
-const WEIGHT: u32 = 12;
-/// The percentage that have no other fault. Kafka promises more about a deletion then.
-const ALONE_WEIGHT: u32 = 3;
-
 #[derive(Clone, Debug)]
 pub(super) struct Recreation {
     topic: Index,
@@ -21,25 +15,21 @@ pub(super) struct Recreation {
     /// With `None`, the clients' next request auto-creates the topic.
     back_after: Option<Duration>,
     replication_factor: Option<i16>,
+    /// There is no other fault. Kafka promises more about a deletion then.
     pub is_alone: bool,
 }
 
-pub(super) fn recreation(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Recreation>> {
+pub(super) fn recreation(pace: Pace, brokers: u32) -> BoxedStrategy<Recreation> {
     let back_after = prop_oneof![3 => (10..5_000_u64).prop_map(Some), 1 => Just(None)];
     let replicas = prop_oneof![3 => Just(None), 1 => (1..=brokers as i16).prop_map(Some)];
-    let drawn = (0..100_u32, any::<Index>(), 1_000..20_000_u64, back_after, replicas);
+    let drawn = (any::<bool>(), any::<Index>(), 1_000..20_000_u64, back_after, replicas);
     drawn
-        .prop_map(move |(draw, topic, at, back_after, replication_factor)| {
-            if draw >= WEIGHT {
-                return None;
-            }
-            Some(Recreation {
-                topic,
-                at: pace.time(at),
-                back_after: back_after.map(|after| pace.time(after)),
-                replication_factor,
-                is_alone: draw < ALONE_WEIGHT,
-            })
+        .prop_map(move |(is_alone, topic, at, back_after, replication_factor)| Recreation {
+            topic,
+            at: pace.time(at),
+            back_after: back_after.map(|after| pace.time(after)),
+            replication_factor,
+            is_alone,
         })
         .boxed()
 }

@@ -1,5 +1,4 @@
-//! Draws transactional producers and their consumers. They are drawn last, so that profiles without
-//! transactions keep their scenarios.
+//! Draws transactional producers and their consumers.
 
 use std::time::Duration;
 
@@ -14,7 +13,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::{Pace, Profile, Shape, at_time, request_of};
+use super::{Pace, at_time, request_of};
+use crate::features::{Feature, Features};
 
 /// The topic to which transforming members write.
 const OUTPUT: &str = "invoices";
@@ -48,39 +48,17 @@ pub(super) struct Transactions {
     faults: Vec<Fault>,
 }
 
-pub(super) fn transactions(
-    &Shape { profile, pace, compacts, .. }: &Shape,
-) -> BoxedStrategy<Option<Transactions>> {
-    if matches!(profile, Profile::Replication | Profile::Share | Profile::Storage | Profile::Groups)
-    {
-        return Just(None).boxed();
-    }
-
-    let drawn = settings(pace, compacts);
-    match profile {
-        Profile::Transactions => drawn.prop_map(Some).boxed(),
-        Profile::Mirror => prop::option::weighted(
-            0.3,
-            drawn.prop_map(|drawn| Transactions { is_transforming: false, ..drawn }),
-        )
-        .boxed(),
-        _ => prop::option::weighted(if compacts { 0.6 } else { 0.25 }, drawn).boxed(),
-    }
-}
-
 prop_compose! {
-    fn settings(pace: Pace, compacts: bool)(
+    pub(super) fn transactions(pace: Pace, features: Features)(
         records in select(&[1_u64, 5, 10, 50][..]),
-        aborts in aborts(compacts),
+        aborts in features.details(Feature::Aborts, select(&[2_u64, 3, 7][..])),
         timeout_ms in select(&[1_000_u64, 5_000, 60_000][..]),
         exits_after_ms in prop_oneof![
             5 => Just(None),
             1 => (500..pace.seconds() * 800).prop_map(Some),
         ],
-        is_shared in prop::bool::weighted(0.15),
-        is_transforming in prop::bool::weighted(0.7),
-        reads_committed in prop::bool::weighted(0.8),
         has_short_delivery_timeout in prop::bool::weighted(0.3),
+
         version in prop_oneof![2 => Just(2_i16), 1 => Just(0)],
         log_partitions in 1..=3,
         verifies in prop::bool::weighted(0.8),
@@ -95,10 +73,10 @@ prop_compose! {
             aborts,
             timeout: Duration::from_millis(timeout_ms),
             exits_after: exits_after_ms.map(Duration::from_millis),
-            is_shared,
+            is_shared: !features.has(Feature::SeveralIds),
             version,
-            is_transforming,
-            reads_committed,
+            is_transforming: features.has(Feature::Transforming),
+            reads_committed: features.has(Feature::ReadCommitted),
             has_short_delivery_timeout,
             log_partitions,
             verifies,
@@ -106,13 +84,6 @@ prop_compose! {
             faults,
         }
     }
-}
-
-/// Draws how often a producer aborts. Aborts are likelier with compaction, because the cleaner has
-/// most to decide in a log with both kinds of marker.
-fn aborts(compacts: bool) -> impl Strategy<Value = Option<u64>> {
-    let weight = if compacts { 8 } else { 1 };
-    prop_oneof![2 => Just(None), weight => select(&[2, 3, 7][..]).prop_map(Some)]
 }
 
 /// Faults of the requests that transactions consist of, and of the coordinator of the transactional

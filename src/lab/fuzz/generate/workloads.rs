@@ -9,6 +9,7 @@ use proptest::sample::select;
 
 use super::cluster::{set, sometimes};
 use super::{Pace, Profile, Shape, concatenated, groups};
+use crate::features::{Feature, Features};
 
 /// Records of all producers together.
 const RECORDS: u64 = 500;
@@ -19,7 +20,7 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
     }
     let topics: Vec<String> = shape.topics.iter().map(|topic| topic.name.clone()).collect();
     let shape = shape.clone();
-    let counts = (prop_oneof![5 => Just(1_usize), 3 => Just(2), 1 => Just(3)], 0..=2_usize);
+    let counts = (producer_count(shape.features), consumer_count(shape.features));
     let drawn = counts.prop_flat_map(move |(producers, consumers)| {
         let produce: Vec<_> = (1..=producers)
             .map(|n| producer(n, producers, topics[n % topics.len()].clone(), &shape))
@@ -30,6 +31,23 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
         concatenated(produce, consume)
     });
     drawn.boxed()
+}
+
+fn producer_count(features: Features) -> BoxedStrategy<usize> {
+    if features.has(Feature::SeveralIds) {
+        prop_oneof![3 => Just(2), 1 => Just(3)].boxed()
+    } else if features.has(Feature::Transactions) {
+        // These producers share their id, so only the last one to start can finish.
+        prop_oneof![6 => Just(1), 1 => 2..=3_usize].boxed()
+    } else {
+        prop_oneof![5 => Just(1), 3 => Just(2), 1 => Just(3)].boxed()
+    }
+}
+
+fn consumer_count(features: Features) -> impl Strategy<Value = usize> {
+    let needs_reader = features.has(Feature::ExpiredOnFollower)
+        || (features.has(Feature::ReadCommitted) && !features.has(Feature::ShareGroup));
+    usize::from(needs_reader)..=2
 }
 
 pub(super) fn producer(
@@ -156,19 +174,20 @@ fn consumer(number: usize, topic: String, pace: Pace) -> BoxedStrategy<Workload>
         .boxed()
 }
 
-/// Returns a producer of the past that is like the first plain producer, if there is one.
+/// Returns a producer of the past that is like the first producer, but has no transactions.
 pub(super) fn past(workloads: &[Workload], records: u64) -> Option<Workload> {
     let mut producers =
         workloads.iter().filter(|workload| matches!(workload.role, Role::Producer { .. }));
     let name = format!("producer-{}", producers.clone().count() + 1);
-    let Role::Producer { topic, load, config } =
-        &producers.find(|producer| producer.transactional_id().is_none())?.role
-    else {
+    let Role::Producer { topic, load, config } = &producers.next()?.role else {
         return None;
     };
-    let load =
-        ProduceLoad { records, rate: None, exits_after: None, is_past: true, ..load.clone() };
-    let role = Role::Producer { topic: topic.clone(), load, config: config.clone() };
+
+    let ProduceLoad { value_bytes, keys, tombstones, on_error, .. } = *load;
+    let plain = ProduceLoad::plain(records, None);
+    let load = ProduceLoad { value_bytes, keys, tombstones, on_error, is_past: true, ..plain };
+    let config = ProducerConfig { transactional_id: String::new(), ..config.clone() };
+    let role = Role::Producer { topic: topic.clone(), load, config };
     Some(Workload::new(name, Duration::ZERO, role))
 }
 

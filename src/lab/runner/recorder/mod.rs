@@ -46,6 +46,9 @@ const OTHER_EVENTS: usize = 500;
 /// but a browser has only 32 bits of it.
 const RECORDS_RESERVED_MAX: usize = if usize::BITS < 64 { 50_000 } else { 10_000_000 };
 
+/// Receives the time of each observation, on the run's own thread.
+pub type TimeListener = Arc<dyn Fn(Time) + Send + Sync>;
+
 /// Shared between the supervisor, the workloads and the product's observers.
 #[derive(Clone)]
 pub struct Recorder {
@@ -86,6 +89,7 @@ pub struct RunState {
     pub(crate) log_files: Vec<(Time, LogFiles)>,
     /// Receives the simulated seconds, for a progress bar.
     pub progress: Option<Arc<AtomicU64>>,
+    pub(crate) on_observation: Option<TimeListener>,
     pub cluster: ClusterState,
     /// It lacks the last entry of the history, which a client may still be filling in.
     pub timeline: Timeline,
@@ -242,6 +246,9 @@ impl Recorder {
             }
 
             let mut state = recorder.state();
+            if let Some(listener) = &state.on_observation {
+                listener(at);
+            }
             if let Some(progress) = &state.progress {
                 progress.store(at.as_millis() / 1_000, Ordering::Relaxed);
             }

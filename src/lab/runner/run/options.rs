@@ -11,7 +11,7 @@ use faultline_world::sim::{Executor, FrameWindow, Simulation};
 use crate::cluster::Cluster;
 #[cfg(madsim)]
 pub use crate::programs::Programs;
-use crate::recorder::{Prelude, Recorder};
+use crate::recorder::{Prelude, Recorder, TimeListener};
 
 /// Without madsim, no program can replace a workload.
 #[cfg(not(madsim))]
@@ -33,6 +33,7 @@ pub struct RunOptions {
     pub watched_log: Option<TopicPartition>,
     /// Receives the simulated seconds that have passed.
     pub progress: Option<Arc<AtomicU64>>,
+    pub on_observation: Option<TimeListener>,
     /// A run that starts processes of the host uses our own loop instead.
     pub executor: Executor,
     /// Leaves out the further runs that judge the [`results`](crate::results) of commands.

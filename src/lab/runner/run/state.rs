@@ -29,6 +29,7 @@ pub(super) fn initial_state(variant: &Variant, options: &RunOptions) -> RunState
         RunState::new(ClusterState::new(variant), Timeline::new(variant), records_of(variant));
     state.keys_stay = variant.keys_stay();
     state.progress = options.progress.clone();
+    state.on_observation = options.on_observation.clone();
     state.prelude = options.prelude.clone();
     state.cluster.is_real = options.real_servers.is_some();
 

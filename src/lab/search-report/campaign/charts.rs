@@ -11,8 +11,7 @@ impl Report {
     pub fn charts(&self) -> Vec<(&'static str, Picture)> {
         let mut charts = vec![("campaign", self.outcomes().draw())];
         if let Some(coverage) = &self.coverage {
-            let known = (0, coverage.points - coverage.new_points);
-            let points: Vec<(u64, u64)> = [known]
+            let points: Vec<(u64, u64)> = [(0, 0)]
                 .iter()
                 .chain(&coverage.curve)
                 .map(|&(runs, reached)| (runs, reached as u64))
@@ -20,10 +19,7 @@ impl Report {
 
             let runs = counted(self.seeds_run, "run");
             let all = counted(coverage.points as u64, "point");
-            let title = format!(
-                "After {runs}, coverage is {all}. {} of them are new.",
-                number(coverage.new_points as u64)
-            );
+            let title = format!("After {runs}, coverage is {all}.");
             let curve = chart::curve(&title, &self.campaign(), ["Runs", "Points reached"], &points);
             charts.push(("coverage", curve));
         }

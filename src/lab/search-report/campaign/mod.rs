@@ -3,6 +3,7 @@
 
 mod charts;
 mod modes;
+mod pairs;
 mod tested;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use minijinja::{Value, context};
 use serde::Serialize;
 
 use self::modes::ModeReport;
+use self::pairs::PairsReport;
 use self::tested::TestedReport;
 use crate::found::{self, Origin};
 use faultline_fuzz::campaign::{Campaign, Found, Known, Tally};
@@ -66,6 +68,9 @@ pub struct Report {
     /// The records under each guarantee, in a sample of the runs.
     guarantees: BTreeMap<Guarantee, Guaranteed>,
     explained: Explained,
+    /// Only a campaign of generated scenarios has pairs of features.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pairs: Option<PairsReport>,
     /// The coverage, which only a merged campaign reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Discovery>,
@@ -198,13 +203,7 @@ impl FailureReport {
             seed: found.seed(),
             seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
             runs: found.seeds.len(),
-            command: Campaign {
-                first_seed: found.seed(),
-                seeds: 1,
-                steering: None,
-                ..campaign.clone()
-            }
-            .command(),
+            command: Campaign { first_seed: found.seed(), seeds: 1, ..campaign.clone() }.command(),
             scenario: None,
             page: None,
             faults_before: faults,
@@ -351,6 +350,7 @@ impl Report {
             guarantees: tally.guarantees.clone(),
             explained: tally.explained,
             modes: None,
+            pairs: tally.pairs.as_ref().map(|pairs| PairsReport::of(pairs, campaign.profile)),
             coverage: None,
         }
     }
@@ -441,14 +441,8 @@ impl Report {
 
     /// Summarises the coverage, and estimates in the same way whether more runs would add to it.
     fn reach(&self) -> String {
-        let Some(Discovery {
-            points,
-            new_points,
-            reached_once,
-            never_reached,
-            phases_never_reached,
-            ..
-        }) = &self.coverage
+        let Some(Discovery { points, reached_once, never_reached, phases_never_reached, .. }) =
+            &self.coverage
         else {
             return String::new();
         };
@@ -463,7 +457,7 @@ impl Report {
         let phases = count(phases_never_reached.len() as u64, "phase");
         let never = count(never as u64, "other point");
         format!(
-            "Coverage: {points} points were reached, {new_points} of them new.\n\
+            "Coverage: {points} points were reached.\n\
              Never reached: {phases} and {never}.\n\
              {outlook}\n"
         )
@@ -490,6 +484,10 @@ impl Report {
             text.push('\n');
             failure.write_briefly(&mut text, look);
         }
+
+        if failures.is_empty() {
+            text += &self.pairs_text(look);
+        }
         text + &self.tested_text(look) + &self.modes_text(look) + &self.known_text()
     }
 
@@ -513,6 +511,14 @@ impl Report {
         text
     }
 
+    fn pairs_text(&self, look: Look) -> String {
+        let mut text = String::new();
+        if let Some(pairs) = &self.pairs {
+            wrap(&mut text, &pairs.text(), "", look);
+        }
+        text
+    }
+
     fn modes_text(&self, look: Look) -> String {
         let Some(modes) = &self.modes else { return String::new() };
         format!("\n{}", modes::text(modes, self.seeds_run, look))
@@ -530,6 +536,7 @@ impl Report {
         let mut text = String::new();
         wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
         text + &outlook
+            + &self.pairs_text(LOOK)
             + &failures
             + &self.tested_text(LOOK)
             + &self.modes_text(LOOK)
@@ -620,6 +627,7 @@ impl Report {
             what => self.what(),
             outlook => self.outlook(),
             tested => Value::from(Serde(self.tested_rows())),
+            pairs => self.pairs.as_ref().map(PairsReport::text),
             hint => self.hint,
             failures => Value::from(Serde(&self.failures)),
             known_defects => Value::from(Serde(&self.known_defects)),
@@ -638,7 +646,6 @@ mod tests {
 
     use super::*;
     use faultline_fuzz::Profile;
-    use faultline_fuzz::coverage::Coverage;
 
     /// A merged campaign of 3,000 runs. `failing` gives the number of runs for each failure.
     fn merged(failing: &[u64]) -> Report {
@@ -703,7 +710,7 @@ mod tests {
     fn the_page_says_which_run_it_describes_and_what_no_run_reached() {
         let mut report = merged(&[2]);
         report.failures[0].explanation = vec!["the story".to_owned()];
-        report.coverage = Some(Discovery::of(&Coverage::default(), [].into_iter()));
+        report.coverage = Some(Discovery::of([].into_iter()));
         let page = report.page("faultline merge campaign").expect("the template is valid");
         let parts = [
             "seed 1, before shrinking",

@@ -1,0 +1,105 @@
+//! The features of generated scenarios meet, and a variation keeps the past of its run.
+
+use std::time::Duration;
+
+use faultline_fuzz::features::{Feature, Features, Pairs};
+use faultline_fuzz::generate::{can_vary, is_calm, scenario, variation};
+use faultline_fuzz::{Profile, decisions};
+use faultline_judge::RunOutcome;
+use faultline_testkit::sweep;
+
+fn features(profile: Profile, seed: u64) -> Features {
+    Features::of(&scenario(profile, seed).variants[0])
+}
+
+fn assert_all_pairs_occur(profile: Profile, first_seed: u64) {
+    let mut pairs = Pairs::default();
+    for seed in (first_seed..first_seed + 1_000).filter(|seed| !is_calm(profile, *seed)) {
+        pairs.add(Pairs::among(features(profile, seed)));
+        if seed % 50 == 0 && pairs.missing(profile).is_empty() {
+            return;
+        }
+    }
+
+    let missing = pairs.missing(profile);
+    assert!(missing.is_empty(), "{profile:?} lacks {missing:?} from seed {first_seed} on");
+}
+
+#[test]
+fn all_pairs_of_features_occur_within_a_thousand_seeds() {
+    assert_all_pairs_occur(Profile::All, 0);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn all_pairs_occur_in_every_profile_from_any_seed_on() {
+    for profile in Profile::ALL {
+        for campaign in 1..=sweep(1, 10) {
+            assert_all_pairs_occur(profile, campaign * 970_000_000);
+        }
+    }
+}
+
+#[test]
+fn a_plain_scenario_has_only_its_group() {
+    let plain = faultline_scenario::load("scenarios/acks/leader-power-loss.toml".as_ref());
+    let features = Features::of(&plain.expect("it is valid").variants[0]);
+    assert_eq!(
+        Vec::from_iter(Feature::all().filter(|feature| features.has(*feature))),
+        [Feature::Groups]
+    );
+}
+
+#[test]
+fn share_groups_read_the_committed_records_of_several_producers_that_abort() {
+    let has_all = |seed: &u64| {
+        let variant = scenario(Profile::Share, *seed).variants.remove(0);
+        let reads_committed = variant
+            .share_members()
+            .any(|(.., sharing)| sharing.settings.values().any(|value| value == "read_committed"));
+        reads_committed
+            && variant.transactional_ids().len() > 1
+            && Features::of(&variant).has(Feature::Aborts)
+    };
+    assert!((1..=60).filter(has_all).count() >= 3);
+}
+
+/// The events up to a time of the scenario.
+fn past(outcome: &RunOutcome, until: Duration) -> Vec<String> {
+    let events = outcome.all_events();
+    let past = events.kept().iter().take_while(|event| event.at <= outcome.started_at + until);
+    past.map(|event| format!("{event:?}")).collect()
+}
+
+fn assert_variation_keeps_past(profile: Profile, seed: u64) {
+    let original = scenario(profile, seed);
+    let (outcome, reached) = decisions::run(&original);
+    let variations = reached
+        .into_iter()
+        .filter_map(|(decision, at)| Some((variation(seed, at, 0)?, decision, at)));
+    let (latest, decision, at) = variations.max().expect("every run makes decisions");
+
+    let varied = scenario(profile, latest);
+    assert_ne!(varied.variants[0].faults, original.variants[0].faults);
+
+    let (again, _) = decisions::run(&varied);
+    assert!(again.asked.contains(decision), "{profile:?} {latest} misses {decision}");
+    for (event, expected) in past(&again, at).into_iter().zip(past(&outcome, at)) {
+        assert_eq!(event, expected, "{profile:?} {latest}");
+    }
+}
+
+#[test]
+fn a_variation_keeps_its_past_and_reaches_its_decision_again() {
+    assert_variation_keeps_past(Profile::All, 1);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_variations_of_every_profile_keep_their_past() {
+    for profile in Profile::ALL {
+        for seed in (1..=sweep(6, 40)).filter(|seed| can_vary(profile, *seed)) {
+            assert_variation_keeps_past(profile, seed);
+        }
+    }
+}
