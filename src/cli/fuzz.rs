@@ -144,6 +144,8 @@ pub enum ProfileArg {
     Transactions,
     /// Share groups, their leaders and their coordinators
     Share,
+    /// One step at a time, compared with a reference model
+    Calm,
     /// Everything that one cluster does
     All,
     /// Two clusters, MirrorMaker and failovers
@@ -157,6 +159,7 @@ impl ProfileArg {
             ProfileArg::Storage => Profile::Storage,
             ProfileArg::Groups => Profile::Groups,
             ProfileArg::Transactions => Profile::Transactions,
+            ProfileArg::Calm => Profile::Calm,
             ProfileArg::All => Profile::All,
             ProfileArg::Mirror => Profile::Mirror,
             ProfileArg::Share => Profile::Share,
@@ -182,6 +185,9 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
     if args.scenario.is_none() && !args.choice.variant.is_empty() {
         bail!("--variant needs a scenario: faultline fuzz SCENARIO --variant …");
+    }
+    if args.scenario.is_some() && args.profile == ProfileArg::Calm {
+        bail!("--profile calm draws its own cluster and clients, so it takes no scenario");
     }
     if args.scenario.is_none() && !args.choice.set.is_empty() {
         bail!("--set needs a scenario: faultline fuzz SCENARIO --set …");

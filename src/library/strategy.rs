@@ -19,6 +19,9 @@ pub enum Profile {
     Transactions,
     /// Members of share groups that fail, and faults of their leaders and coordinators.
     Share,
+    /// One step at a time under safe settings, compared with a reference model. Only [`scenarios`]
+    /// can draw that, so for [`schedules`] it means `All`.
+    Calm,
     /// All of them.
     All,
 }
@@ -31,6 +34,7 @@ impl Profile {
             Profile::Groups => faultline_fuzz::Profile::Groups,
             Profile::Transactions => faultline_fuzz::Profile::Transactions,
             Profile::Share => faultline_fuzz::Profile::Share,
+            Profile::Calm => faultline_fuzz::Profile::Calm,
             Profile::All => faultline_fuzz::Profile::All,
         }
     }
@@ -50,7 +54,7 @@ pub fn schedules(scenario: &Scenario, profile: Profile) -> BoxedStrategy<Scenari
 }
 
 /// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has
-/// one variant, lasts 12 or 30 simulated seconds, and expects nothing, so only a bug fails it. They
+/// one variant, and expects nothing, so only a bug fails it. They
 /// shrink as those of [`schedules`] do.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     shrinking(generate::scenarios(profile.of_fuzzer()))

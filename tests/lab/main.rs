@@ -2,6 +2,7 @@
 //! has to be linked.
 
 mod budget;
+mod calm;
 mod cost;
 mod experiments;
 mod explanations;

@@ -70,10 +70,12 @@ pub enum Profile {
     /// Share groups: members that fail and release records, and faults of their leaders and of the
     /// share coordinator.
     Share,
+    /// One step at a time under safe settings, compared with a reference model. `All` includes it.
+    Calm,
 }
 
 impl Profile {
-    pub const ALL: [Profile; 7] = [
+    pub const ALL: [Profile; 8] = [
         Profile::Replication,
         Profile::Storage,
         Profile::Groups,
@@ -81,6 +83,7 @@ impl Profile {
         Profile::All,
         Profile::Mirror,
         Profile::Share,
+        Profile::Calm,
     ];
     pub const OF_ONE_CLUSTER: [Profile; 6] = [
         Profile::Replication,

@@ -7,6 +7,7 @@ use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::Rule;
+use crate::reference::Promise;
 use crate::rules::controller::{broker_change, partition_change};
 use crate::rules::groups::consumer_position;
 use crate::rules::quorum::{quorum_election, quorum_log};
@@ -310,6 +311,10 @@ pub enum Breach {
     )]
     SyncedUntranslated { group: Name, to: i64 },
 
+    // A calm run. Its steps count from 1.
+    #[error("{seen}. That was in step {step} ({change}), and Kafka promises that {promise}")]
+    BrokenPromise { step: usize, change: String, promise: Promise, seen: String },
+
     // After all faults have ended.
     #[error("no leader; the in-sync replicas are {:?}", ids(.isr))]
     Leaderless { isr: Vec<BrokerId> },
@@ -440,6 +445,7 @@ impl Breach {
             | ControllersBehind { .. }
             | ProbeFailed { .. } => Rule::Liveness,
             Unreadable { .. } => Rule::Unreadable,
+            BrokenPromise { .. } => Rule::BrokenPromise,
 
             CopiedOutOfOrder { .. } | NotCopied { .. } | CopyNotHeld { .. } => Rule::MirrorOrder,
             TranslatedAhead { .. } | SyncedUntranslated { .. } => Rule::MirrorOffsetAhead,

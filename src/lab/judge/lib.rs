@@ -39,6 +39,7 @@ mod outcome;
 mod progress;
 mod real;
 mod records;
+pub mod reference;
 mod rules;
 pub mod sanity;
 pub mod state;

@@ -17,6 +17,7 @@ use faultline_world::name::Name;
 use faultline_world::sim::{Frames, Hold, Place};
 
 use crate::breach::Breach;
+use crate::reference::Seen;
 use crate::{ClusterState, EventId, Rule, Ruling, Subject};
 
 /// A broken invariant, with the ruling that it got at its event.
@@ -38,6 +39,8 @@ pub struct RunOutcome {
     pub seed: u64,
     pub end: End,
     pub history: History,
+    /// What callers have seen, if the run was compared with the reference model.
+    pub seen: Option<Vec<Seen>>,
     /// The events that the run has kept. Only a small run keeps all of them. See
     /// [`RunOutcome::events_of`].
     pub trace: Arc<Trace>,

@@ -68,7 +68,7 @@ fn as_far_as_seen(ruling: Ruling, may_be_allowed: bool) -> Ruling {
 fn may_have_unseen_cause(variant: &Variant, rule: Rule) -> bool {
     use Rule::{CandidateCompleteness, KeyMoved, LeaderCompleteness, LogMatching, StrongIsr};
     match rule {
-        KeyMoved => false,
+        KeyMoved | Rule::BrokenPromise => false,
         LogMatching | LeaderCompleteness | CandidateCompleteness | StrongIsr => {
             !sees_all_losses(variant)
         }

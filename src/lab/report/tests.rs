@@ -95,6 +95,7 @@ impl RunOf {
         }
         let history = history.into_iter().collect();
         RunOutcome {
+            seen: None,
             disk_use: Default::default(),
             results: Vec::new(),
             frames: Some(Default::default()),

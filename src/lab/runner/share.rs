@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use faultline_client::{ShareConsumer, ShareModes, ShareRecord};
 use faultline_config::ConsumerConfig;
+use faultline_judge::reference::Sight;
 use faultline_protocol::share::AcknowledgeType;
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::{CommitStyle, EndingKind, Membership, OnError, Sharing};
@@ -312,7 +313,14 @@ impl ShareProcess {
         for result in self.consumer.take_results() {
             let partition = TopicPartition::new(&self.spec.topic, result.partition);
             for offset in result.offsets {
-                self.recorder.state().shares.note_result(self.spec.name, partition, offset);
+                let mut state = self.recorder.state();
+                state.shares.note_result(self.spec.name, partition, offset);
+                let partition = state.topics.latest(partition).name;
+                state.see(now, self.spec.name, || Sight::Acknowledged {
+                    partition,
+                    offset: offset.0,
+                    is_confirmed: result.error.is_none(),
+                });
             }
             if let Some(error) = result.error {
                 self.life.trace(now, MemberEvent::NotAcknowledged { error: error.into() });

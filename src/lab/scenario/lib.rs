@@ -20,6 +20,7 @@
 //! reference are made from `catalogue`, which has a row for each key.
 
 mod application;
+pub mod calm;
 mod catalogue;
 mod clients;
 mod command;
@@ -124,6 +125,12 @@ pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioErr
     if !diagnostics.is_empty() {
         return Err(diagnostics.into_error(file, text));
     }
+    for variant in variants.iter().filter(|variant| variant.is_calm) {
+        if let Err(reason) = calm::steps(variant, draft.duration) {
+            diagnostics.note_once(reason.to_string());
+        }
+    }
+
     Ok(Scenario {
         name: name.to_owned(),
         file: file.to_owned(),

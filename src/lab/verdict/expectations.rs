@@ -105,6 +105,7 @@ pub enum Obstacle {
     ShareGroupUnseen,
     /// The rule `key-moved` does not apply to the scenario.
     KeysMayMove,
+    NotCalm,
     ClientHangs,
     NotMeasured,
 }
@@ -130,6 +131,7 @@ impl fmt::Display for Obstacle {
                 "keys may move here, because the producers share no hash or the partitions change \
                  (`out-of-order` shows the harm to a group)"
             }
+            Obstacle::NotCalm => "the scenario is not calm",
             Obstacle::ClientHangs => "a client hangs, so the run did not reach its end",
             Obstacle::NotMeasured => "nothing in this run shows it",
         })
@@ -205,6 +207,9 @@ impl ExpectationReport {
             Check::Unchecked(Obstacle::ClientHangs)
         } else if metric.name == Rule::KeyMoved.name() && !facts.account.variant.keys_stay() {
             Check::Unchecked(Obstacle::KeysMayMove)
+        } else if metric.name == Rule::BrokenPromise.name() && facts.account.outcome.seen.is_none()
+        {
+            Check::Unchecked(Obstacle::NotCalm)
         } else if measured.is_none() {
             Check::Unchecked(obstacle_to(figures, view, figure))
         } else if (actual..=actual + unread).any(|possible| compare.holds(possible, value) != holds)

@@ -327,6 +327,9 @@ fn test_case(compared: &Compared<'_>, name: &str) -> TestCase {
 
 /// Runs a campaign on Apache Kafka.
 pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
+    if args.profile == ProfileArg::Calm {
+        bail!("--profile calm cannot be used with --on, which plays only short scenarios");
+    }
     if args.profile == ProfileArg::Mirror {
         bail!("--profile mirror cannot be used with --on, which starts only one cluster");
     }

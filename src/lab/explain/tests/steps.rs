@@ -135,6 +135,7 @@ impl ScriptedRun {
         }
 
         let outcome = RunOutcome {
+            seen: None,
             seed: 1,
             end,
             history,

@@ -125,7 +125,11 @@ pub(super) fn slowest_link(cluster: &Cluster) -> Duration {
 fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
     let weight = match shape.profile {
         Profile::Replication | Profile::Share => 30,
-        Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => 12,
+        Profile::Storage
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Mirror => 12,
         Profile::Groups => 6,
     };
     if shape.brokers == 1 {
@@ -188,9 +192,11 @@ fn clocks(shape: &Shape) -> BoxedStrategy<Vec<ClockSetting>> {
     });
     match shape.profile {
         Profile::Replication | Profile::Share | Profile::Groups => Just(Vec::new()).boxed(),
-        Profile::Storage | Profile::Transactions | Profile::All | Profile::Mirror => {
-            prop_oneof![12 => Just(Vec::new()), 1 => clock].boxed()
-        }
+        Profile::Storage
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Mirror => prop_oneof![12 => Just(Vec::new()), 1 => clock].boxed(),
     }
 }
 
@@ -263,7 +269,7 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     let (flush, segment) = match shape.profile {
         Profile::Replication | Profile::Share | Profile::Groups => (20, 10),
         Profile::Storage => (40, 60),
-        Profile::Transactions | Profile::All | Profile::Mirror => (30, 30),
+        Profile::Transactions | Profile::All | Profile::Calm | Profile::Mirror => (30, 30),
     };
 
     // All topics share this setting, so it must not exceed the smallest replication factor.
@@ -299,7 +305,7 @@ fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         Profile::Replication | Profile::Share | Profile::Groups => return Just(Vec::new()).boxed(),
         Profile::Storage if is_misled => 75,
         Profile::Storage => 45,
-        Profile::Transactions | Profile::All | Profile::Mirror => 15,
+        Profile::Transactions | Profile::All | Profile::Calm | Profile::Mirror => 15,
     };
 
     let compaction = if shape.compacts {
@@ -390,6 +396,7 @@ pub(super) fn topics(profile: Profile, brokers: u32) -> BoxedStrategy<Vec<Topic>
         | Profile::Groups
         | Profile::Transactions
         | Profile::All
+        | Profile::Calm
         | Profile::Mirror => prop_oneof![8 => Just(replicas), 1 => 1..=replicas].boxed(),
     };
 
@@ -403,6 +410,7 @@ pub(super) fn topics(profile: Profile, brokers: u32) -> BoxedStrategy<Vec<Topic>
             | Profile::Storage
             | Profile::Transactions
             | Profile::All
+            | Profile::Calm
             | Profile::Mirror => prop_oneof![7 => Just(1), 2 => Just(2), 1 => Just(4)].boxed(),
         };
         (factor.clone(), partitions).prop_map(move |(replication_factor, partitions)| Topic {

@@ -47,7 +47,11 @@ pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option
             vec![Return, Return, Return, Return, ThereAndBack, ThereAndBack, Succession]
         }
         Profile::Storage => vec![Succession, Succession, Succession, SwitchedOff, Rot, Rot, Rot],
-        Profile::Groups | Profile::Transactions | Profile::All | Profile::Mirror => {
+        Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Mirror => {
             vec![Return, Return, ThereAndBack, Succession, SwitchedOff]
         }
     };

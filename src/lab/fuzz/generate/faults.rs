@@ -120,7 +120,7 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
     let (common, breaking_percent) = match profile {
         Profile::Replication | Profile::Share => (Kind::REPLICATION.to_vec(), 0),
         Profile::Storage => (Kind::STORAGE.to_vec(), 60),
-        Profile::Groups | Profile::Transactions | Profile::All => (
+        Profile::Groups | Profile::Transactions | Profile::All | Profile::Calm => (
             [&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig]]
                 .concat(),
             25,

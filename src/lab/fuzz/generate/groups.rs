@@ -72,7 +72,7 @@ pub(super) fn names(profile: Profile) -> BoxedStrategy<Vec<String>> {
         Profile::Transactions => {
             prop_oneof![1 => Just(Vec::new()), 1 => Just(vec!["billing".to_owned()])].boxed()
         }
-        Profile::All => {
+        Profile::All | Profile::Calm => {
             prop_oneof![3 => Just(Vec::new()), 2 => Just(vec!["billing".to_owned()])].boxed()
         }
         Profile::Mirror => prop_oneof![1 => Just(Vec::new()), 5 => names(Profile::Groups)].boxed(),

@@ -12,6 +12,7 @@ mod absence;
 mod addresses;
 mod aim;
 mod applications;
+mod calm;
 mod clients;
 mod cluster;
 mod commands;
@@ -141,11 +142,20 @@ impl Shape {
 ///
 /// Seeds of 2^48 and above are variations of another seed's scenario ([`variation`]).
 pub fn scenario(profile: Profile, seed: u64) -> Scenario {
+    if is_calm(profile, seed) {
+        return Scenario { seed, ..draw(&calm::scenarios(), Profile::Calm, seed) };
+    }
+
     let drawn = draw(&drafts(profile), profile, seed % VARIATION);
     let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
     // No scenario has this seed, so the stream is another one.
     let additions = draw(&additions(profile), profile, !(seed % VARIATION));
     Scenario { seed, ..drawn.scenario(additions) }
+}
+
+/// Whether the scenario of a seed is a calm run.
+pub fn is_calm(profile: Profile, seed: u64) -> bool {
+    profile == Profile::Calm || (profile == Profile::All && seed < VARIATION && seed % 10 >= 7)
 }
 
 /// The parts of a scenario that have their own random stream. A new part goes last, so that the
@@ -302,9 +312,14 @@ const USUAL_ACTS: u64 = 50;
 
 /// A strategy for all scenarios of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    (drafts(profile), additions(profile))
+    let storms = (drafts(profile), additions(profile))
         .prop_map(|(draft, additions)| draft.scenario(additions))
-        .boxed()
+        .boxed();
+    match profile {
+        Profile::Calm => calm::scenarios(),
+        Profile::All => prop_oneof![7 => storms, 3 => calm::scenarios()].boxed(),
+        _ => storms,
+    }
 }
 
 /// A strategy for the user's scenario under generated faults, which replace its own. The cluster,
@@ -443,15 +458,17 @@ fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
             let absence = absence::absence(&shape);
             let transactions = transactions::transactions(&shape);
             let recreation = match profile {
-                Profile::Groups | Profile::All | Profile::Mirror | Profile::Share => {
-                    topics::recreation(shape.pace, shape.brokers)
-                }
+                Profile::Groups
+                | Profile::All
+                | Profile::Calm
+                | Profile::Mirror
+                | Profile::Share => topics::recreation(shape.pace, shape.brokers),
                 Profile::Replication | Profile::Storage | Profile::Transactions => {
                     Just(None).boxed()
                 }
             };
             let addresses = match profile {
-                Profile::Groups | Profile::Transactions | Profile::All => {
+                Profile::Groups | Profile::Transactions | Profile::All | Profile::Calm => {
                     addresses::addresses(shape.pace, shape.brokers)
                 }
                 // These profiles concentrate on what happens between brokers, or between clusters.
@@ -557,6 +574,7 @@ impl Draft {
 
         let mut variant = Variant {
             tolerance: None,
+            is_calm: false,
             point: Vec::new(),
             mirror: None,
             cluster,
@@ -647,7 +665,7 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
         }
         Profile::Mirror => select(&[1, 2, 2, 3][..]).boxed(),
         Profile::Storage => prop_oneof![6 => Just(3), 2 => Just(1), 2 => Just(2)].boxed(),
-        Profile::Transactions | Profile::All => {
+        Profile::Transactions | Profile::All | Profile::Calm => {
             prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)]
                 .boxed()
         }
@@ -660,7 +678,7 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
         Profile::Replication | Profile::Share | Profile::Groups | Profile::Mirror => {
             Just(false).boxed()
         }
-        Profile::Storage | Profile::Transactions | Profile::All => {
+        Profile::Storage | Profile::Transactions | Profile::All | Profile::Calm => {
             prop::bool::weighted(0.08).boxed()
         }
     };
@@ -668,7 +686,7 @@ fn shape(profile: Profile) -> BoxedStrategy<Shape> {
         Profile::Replication | Profile::Share | Profile::Groups | Profile::Mirror => {
             Just(1).boxed()
         }
-        Profile::Storage | Profile::Transactions | Profile::All => {
+        Profile::Storage | Profile::Transactions | Profile::All | Profile::Calm => {
             prop_oneof![8 => Just(1), 1 => Just(2), 1 => Just(3_u32)].boxed()
         }
     };

@@ -114,7 +114,7 @@ pub(super) fn shares(profile: Profile) -> BoxedStrategy<Option<Shares>> {
 
     match profile {
         Profile::Share => drawn.prop_map(Some).boxed(),
-        Profile::All => weighted(0.08, drawn).boxed(),
+        Profile::All | Profile::Calm => weighted(0.08, drawn).boxed(),
         _ => Just(None).boxed(),
     }
 }

@@ -5,6 +5,7 @@
 //! [`ClusterState`] calls each `check` at the event that could break it. The rules in `history/`
 //! have no `check`, because [`crate::check`] finds their anomalies after the run.
 
+pub(crate) mod calm;
 pub(crate) mod controller;
 pub(crate) mod groups;
 pub(crate) mod history;
@@ -141,6 +142,7 @@ rules! {
     ShareSkipped: shares::skipped,
     ShareAbortedRead: shares::aborted_read,
     StuckShareGroup: shares::stuck,
+    BrokenPromise: calm::broken_promise,
 }
 
 impl Rule {

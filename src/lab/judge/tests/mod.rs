@@ -32,8 +32,10 @@ fn every_rule_of_the_state_is_seen_as_a_bug() {
     // tests/lab/mirror.rs breaks these.
     let of_mirrors =
         Vec::from_iter(Rule::ALL.iter().copied().filter(|rule| rule.name().starts_with("mirror-")));
+    // tests/lab/calm.rs breaks each promise.
+    let of_calm_runs = [Rule::BrokenPromise];
     assert_eq!(
         unseen,
-        [&with_a_loop[..], &of_the_runner, &in_decision_tests, &of_mirrors].concat()
+        [&with_a_loop[..], &of_the_runner, &in_decision_tests, &of_mirrors, &of_calm_runs].concat()
     );
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_client::{Admin, AdminOutcome, AdminResult, NewTopic};
+use faultline_judge::reference::Sight;
 use faultline_scenario::AdminAction;
 use faultline_trace::{Because, TraceKind};
 use faultline_world::name::Name;
@@ -53,6 +54,13 @@ impl AdminProcess {
         if let AdminOutcome::ShareOffsetsListed(progress) = outcome {
             self.recorder.state().share_progress.clone_from(progress);
         }
+        if let AdminOutcome::RecordsDeleted(results) = outcome {
+            for (partition, result) in results {
+                let Ok(start) = result else { continue };
+                let partition = self.recorder.state().topics.latest(partition.plain()).name;
+                self.see(Sight::RecordsDeleted { partition, start: start.0 });
+            }
+        }
 
         let AdminRequest::Act(fault, AdminAction::ResetOffsets { group, .. }, _) = &self.request
         else {
@@ -74,6 +82,10 @@ impl AdminProcess {
         }
     }
 
+    fn see(&self, sight: Sight) {
+        self.recorder.state().see(self.world.now(), Name::of(&self.machine), || sight);
+    }
+
     fn step(&mut self) {
         let overdue = self.world.now() >= self.give_up_at;
         let result = self.admin.take_results().next();
@@ -87,6 +99,9 @@ impl AdminProcess {
             None => return,
         };
 
+        if matches!(self.request, AdminRequest::Act(..)) {
+            self.see(Sight::Responded(result.clone()));
+        }
         self.recorder.state().admin_done.insert(self.machine.clone(), result);
         self.recorder.notify();
         self.finished = true;

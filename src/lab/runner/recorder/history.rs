@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use faultline_judge::Mark;
 use faultline_judge::breach::Breach;
+use faultline_judge::reference::Sight;
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_trace::history::{
     EventType, Function, HistoryEvent, MicroOp, Operation, Ops, Rebalance, Records, Value,
@@ -373,6 +374,11 @@ impl RunState {
             let key = partition.name;
             let mut seen = Vec::with_capacity(of_partition.len());
             for (_, offset, value) in of_partition {
+                self.see(at, process.machine, || Sight::Polled {
+                    partition: key,
+                    offset: offset.0,
+                    value: value.as_u64(),
+                });
                 seen.push((Some(offset.0), self.written.in_history(key, *offset, value)));
             }
             if !seen.is_empty() {

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use faultline_client::ConsumerRecord;
+use faultline_judge::reference::{Seen, Sight};
 use faultline_judge::state::members::MemberDetail;
 use faultline_judge::{ClusterState, ConnectionAttempt, EventId};
 use faultline_protocol::detail::Detail;
@@ -79,6 +80,8 @@ pub struct Prelude {
 #[derive(Default)]
 pub struct RunState {
     pub history: History,
+    /// What callers have seen. Only a calm run keeps it.
+    pub(crate) seen: Option<Vec<Seen>>,
     pub trace: Trace,
     pub retention: Retention,
     pub(crate) frames: Option<faultline_world::sim::Frames>,
@@ -337,6 +340,16 @@ impl RunState {
         self.push_because(at, machine.into(), what, None);
     }
 
+    /// Notes a result where its caller gets it, if the run is calm.
+    #[inline]
+    pub(crate) fn see(&mut self, at: Time, client: Name, sight: impl FnOnce() -> Sight) {
+        if let Some(seen) = &mut self.seen
+            && self.probe.is_none()
+        {
+            seen.push(Seen { at, client, sight: sight() });
+        }
+    }
+
     /// The next event, as the cause of a later one.
     pub(crate) fn next_event(&self) -> Because {
         Because::Event(self.trace.count() as u32)
@@ -368,6 +381,12 @@ impl RunState {
         what: TraceKind,
         because: Option<Because>,
     ) {
+        if self.seen.is_some()
+            && let Some(sight) = Sight::of(&what)
+        {
+            self.see(at, machine, || sight);
+        }
+
         let id = EventId(self.trace.count());
         let event = TraceEvent { at, machine, what, because };
         if is_logging() {

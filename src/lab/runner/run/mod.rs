@@ -5,6 +5,7 @@
 //! waits in `readers` and `shares`. `mirror` takes a second cluster through the same phases.
 
 mod boot;
+mod calm;
 mod final_read;
 mod heal;
 mod mirror;

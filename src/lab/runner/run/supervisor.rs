@@ -93,6 +93,7 @@ impl Supervisor {
         duration: Option<Duration>,
         figures: &mut RunFigures,
     ) -> Result<(), String> {
+        let calm_steps = self.begin_calm_run(duration);
         self.boot(&self.variant.topics).await?;
         self.configure_share_groups().await?;
         self.write_past().await?;
@@ -102,6 +103,9 @@ impl Supervisor {
         figures.started_at = self.testbed.now();
         self.enter(Phase::Workload);
         self.start_workloads()?;
+        if let Some(steps) = &calm_steps {
+            self.start_inspector(steps);
+        }
         let mut commands = None;
         if self.variant.has_command_workloads() {
             commands = Some(commands::launcher()?.start(&self.cluster, &self.variant)?);
@@ -128,6 +132,9 @@ impl Supervisor {
         self.note_unfinished();
 
         self.enter(Phase::Done);
+        if let Some(steps) = &calm_steps {
+            self.check_promises(steps, figures.started_at);
+        }
         Ok(())
     }
 

@@ -18,6 +18,8 @@ keys! {
     /// when producers stop, all faults end and everything is healed. Consumers then finish what is
     /// left
     "duration": Named("duration"), Means(UNTIL_DONE) => |scenario| scenario.duration;
+    /// true: the run is also compared with the reference model of [calm runs](calm.md)
+    "calm": Bool, Is("false") => |scenario| scenario.variants[0].is_calm;
     /// the brokers, the controllers and their network
     "cluster": Custom(schema::cluster), Means("3 brokers");
     /// a second cluster, with the keys of `[cluster]` and its own `[[remote.topic]]`; see

@@ -155,6 +155,7 @@ pub(crate) struct Draft {
     /// The mirror without the settings of axes.
     pub mirror: Option<crate::Mirror>,
     pub tolerance: Option<crate::Tolerance>,
+    pub is_calm: bool,
     pub topics: Vec<TopicDraft>,
     /// Whether every `[[topic]]` could be read. If not, an unknown topic name is not reported.
     pub topics_are_complete: bool,
@@ -207,6 +208,7 @@ pub(crate) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
         broker,
         mirror,
         tolerance,
+        is_calm: root.boolean("calm", diagnostics).is_some_and(|calm| calm.value),
         topics: Vec::new(),
         topics_are_complete: true,
         axes,

@@ -159,6 +159,7 @@ impl Mirror {
             if source.failover().is_some() { source.workloads.clone() } else { Vec::new() };
         Variant {
             tolerance: None,
+            is_calm: false,
             cluster: self.target.clone(),
             mirror: None,
             topics: Vec::new(),

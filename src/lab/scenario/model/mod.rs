@@ -59,6 +59,8 @@ pub struct Variant {
     pub faults: Vec<Fault>,
     /// What must be survived. No run exceeds its budget, and no search its kinds.
     pub tolerance: Option<crate::Tolerance>,
+    /// The file has `calm = true`. [`calm::steps`](crate::calm::steps) says whether that is true.
+    pub is_calm: bool,
     /// Expectations that apply to this variant.
     pub expect: Vec<Expectation>,
 }

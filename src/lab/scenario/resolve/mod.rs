@@ -129,6 +129,7 @@ fn variant(
         workloads,
         faults: faults.to_vec(),
         tolerance: draft.tolerance.clone(),
+        is_calm: draft.is_calm,
         expect: expected.iter().map(|expect| expect.expectation.clone()).collect(),
     };
 

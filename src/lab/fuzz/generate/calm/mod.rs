@@ -1,0 +1,184 @@
+//! The state machine that draws calm runs: one step at a time, each possible in the state that the
+//! earlier ones have left. `setup` draws the first state, `clients` the workloads, and `steps` the
+//! transitions. `faultline_judge::reference` is the model against which the run is checked.
+//!
+//! `proptest-state-machine` does not fit. It applies each transition to a live system, and shrinks
+//! its own list of transitions. Here the steps become a scenario file, which runs as a whole and
+//! shrinks like any other.
+
+mod clients;
+mod setup;
+mod steps;
+
+use std::fmt::{Debug, Display};
+
+use faultline_scenario::calm::{required_of_brokers, required_of_client};
+use faultline_scenario::{Role, Scenario, Variant, calm};
+use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::{Config, TestRng, TestRunner};
+
+use self::clients::{Group, Member};
+use self::setup::Setup;
+use crate::reparsed;
+
+/// No step takes this long.
+const SLOT_MS: u64 = 200_000;
+/// No run has more steps.
+const STEPS_MAX: u64 = 32;
+/// An administrator inspects the cluster between two steps.
+const INSPECTION_MS: u64 = 200;
+
+/// A strategy for calm scenarios.
+pub fn scenarios() -> BoxedStrategy<Scenario> {
+    Just(()).prop_perturb(|(), rng| scenario(rng)).boxed()
+}
+
+/// The time that a step needs depends on the whole file. So the same steps are drawn twice: first
+/// far apart, and then each as soon as the last one has settled.
+fn scenario(rng: TestRng) -> Scenario {
+    let sparse = Machine::run(rng.clone(), (0..STEPS_MAX).map(|step| step * SLOT_MS).collect());
+    let steps = calm::steps(&sparse.variants[0], None).expect("the machine draws calm steps");
+
+    let mut starts_ms = vec![0];
+    for slot in 0..STEPS_MAX {
+        let ends_ms = steps.iter().map(|step| step.settled.as_millis() as u64);
+        let end_ms = ends_ms.filter(|end_ms| end_ms / SLOT_MS == slot).max().unwrap_or(0);
+        starts_ms.push(starts_ms[slot as usize] + end_ms % SLOT_MS + INSPECTION_MS);
+    }
+    reparsed(&Machine::run(rng, starts_ms)).expect("the required settings are valid")
+}
+
+/// The state after some steps, and the tables that lead to it.
+struct Machine {
+    dice: Dice,
+    setup: Setup,
+    /// The start of each step.
+    starts_ms: Vec<u64>,
+    step: usize,
+    /// The present number of partitions of `orders`.
+    partitions: u32,
+    groups: Vec<Group>,
+    members: Vec<Member>,
+    producers: Vec<Table>,
+    consumers: Vec<Table>,
+    faults: Vec<Table>,
+}
+
+impl Machine {
+    fn run(rng: TestRng, starts_ms: Vec<u64>) -> Scenario {
+        let mut dice = Dice(TestRunner::new_with_rng(Config::default(), rng));
+        let setup = Setup::draw(&mut dice);
+        let mut text = setup.text(&mut dice);
+        let mut machine = Machine {
+            dice,
+            partitions: setup.partitions,
+            setup,
+            starts_ms,
+            step: 0,
+            groups: Vec::new(),
+            members: Vec::new(),
+            producers: Vec::new(),
+            consumers: Vec::new(),
+            faults: Vec::new(),
+        };
+        machine.take_steps();
+
+        for workload in machine.producers.iter().chain(&machine.consumers) {
+            text += &workload.text("[[workload]]");
+        }
+        for fault in &machine.faults {
+            text += &fault.text("[[fault]]");
+        }
+        let mut scenario =
+            faultline_scenario::parse("generated", "", &text).unwrap_or_else(|error| {
+                panic!("a drawn scenario is valid: {}\n{text}", error.render(false, 120))
+            });
+        make_calm(&mut scenario.variants[0]);
+        scenario
+    }
+
+    fn start_ms(&self) -> u64 {
+        self.starts_ms[self.step]
+    }
+}
+
+/// Adds the settings that a calm scenario requires.
+fn make_calm(variant: &mut Variant) {
+    const VALID: &str = "a required setting is valid";
+    variant.is_calm = true;
+    for (key, value) in required_of_brokers(variant) {
+        variant.cluster.config.set(key, value).expect(VALID);
+    }
+
+    for index in 0..variant.workloads.len() {
+        for (key, value) in required_of_client(&variant.workloads[index], variant) {
+            let workload = &mut variant.workloads[index];
+            match &mut workload.role {
+                Role::Producer { config, .. } => config.set(key, value).expect(VALID),
+                Role::ShareMember { sharing, .. } if key.starts_with("share.") => {
+                    sharing.settings.insert(key, value.to_owned());
+                }
+                _ => workload.consumer_config_mut().expect(VALID).set(key, value).expect(VALID),
+            }
+        }
+    }
+}
+
+/// Draws from one strategy after another.
+struct Dice(TestRunner);
+
+impl Dice {
+    fn draw<T: Debug>(&mut self, from: impl Strategy<Value = T>) -> T {
+        from.new_tree(&mut self.0).expect("no strategy filters").current()
+    }
+
+    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
+        choices[self.draw(0..choices.len())].clone()
+    }
+
+    fn chance(&mut self, percent: u32) -> bool {
+        self.draw(0..100_u32) < percent
+    }
+
+    /// Sets each of these keys in half of all cases, to one of its values.
+    fn vary(&mut self, table: &mut Table, keys: &[(&str, &[&str])]) {
+        for (key, values) in keys {
+            if self.chance(50) {
+                table.config(key, self.pick(values));
+            }
+        }
+    }
+}
+
+/// One table of a scenario file.
+#[derive(Clone, Default)]
+struct Table {
+    lines: String,
+    config: Vec<String>,
+}
+
+impl Table {
+    /// Adds a text, a number or a list. Rust's debug format of these is also TOML.
+    fn set(&mut self, key: &str, value: impl Debug) -> &mut Table {
+        self.lines += &format!("{key} = {value:?}\n");
+        self
+    }
+
+    fn time(&mut self, key: &str, ms: u64) -> &mut Table {
+        self.set(key, format!("{ms}ms"))
+    }
+
+    fn config(&mut self, key: &str, value: impl Display) -> &mut Table {
+        self.config.push(format!("\"{key}\" = \"{value}\""));
+        self
+    }
+
+    fn text(&self, header: &str) -> String {
+        let mut text = format!("{header}\n{}", self.lines);
+        if !self.config.is_empty() {
+            text += &format!("config = {{ {} }}\n", self.config.join(", "));
+        }
+        text
+    }
+}

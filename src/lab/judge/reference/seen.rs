@@ -1,0 +1,81 @@
+//! What the callers of a cluster see. The reference model gets nothing else.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::TopicPartition;
+use faultline_trace::{SendEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+/// One result that a client or an administrator has got.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    pub at: Time,
+    pub client: Name,
+    pub sight: Sight,
+}
+
+#[derive(Clone, Debug)]
+pub enum Sight {
+    /// An event of an application, or the start of a phase.
+    Event(TraceKind),
+    /// A poll has returned a record.
+    Polled {
+        partition: Name,
+        offset: i64,
+        value: Option<u64>,
+    },
+    /// A share consumer has got the result of an acknowledgement.
+    Acknowledged {
+        partition: Name,
+        offset: i64,
+        is_confirmed: bool,
+    },
+    /// The request of the current step has ended.
+    Responded(Result<(), String>),
+    /// That request has moved the start of a log.
+    RecordsDeleted {
+        partition: Name,
+        start: i64,
+    },
+    /// The current step has had its time. An administrator now asks for the following three.
+    Settled,
+    Partitions(Vec<PartitionView>),
+    Config {
+        topic: String,
+        values: BTreeMap<String, String>,
+    },
+    /// The committed offsets of a consumer group, or the start offsets of a share group.
+    Offsets {
+        group: Name,
+        offsets: BTreeMap<Name, i64>,
+    },
+}
+
+/// A partition in the response to Metadata.
+#[derive(Clone, Debug)]
+pub struct PartitionView {
+    pub id: TopicPartition,
+    pub leader: i32,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
+}
+
+impl Sight {
+    /// Returns `None` for an event that no caller sees, or that the model does not need.
+    pub fn of(event: &TraceKind) -> Option<Sight> {
+        match event {
+            TraceKind::Member(_)
+            | TraceKind::Send(SendEvent::AwaitsPartition { .. })
+            | TraceKind::Process { .. }
+            | TraceKind::Failed { .. }
+            | TraceKind::Processed { .. }
+            | TraceKind::Committed { .. }
+            | TraceKind::PositionReset { .. }
+            | TraceKind::ReadFailed { .. }
+            | TraceKind::OffsetReset { .. }
+            | TraceKind::Phase(_) => Some(Sight::Event(event.clone())),
+            _ => None,
+        }
+    }
+}

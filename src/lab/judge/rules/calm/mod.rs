@@ -1,0 +1,3 @@
+//! The rule of calm runs.
+
+pub mod broken_promise;

@@ -1,0 +1,173 @@
+//! The state-machine test of the cluster, and the tests of its reference model.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use faultline_fuzz::generate::{scenario, scenarios};
+use faultline_fuzz::{Profile, campaign, reparsed};
+use faultline_judge::reference::{CalmRun, Promise, Seen, Sight};
+use faultline_judge::{Rule, RunOutcome, examine};
+use faultline_protocol::Placement;
+use faultline_protocol::defect::{Defect, Defects};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{Scenario, When, calm, render};
+use faultline_testkit::sweep;
+use faultline_trace::history::{EventType, Function, History, MicroOp, Value};
+use faultline_trace::{MemberEvent, OperationError, TraceKind};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use strum::VariantArray as _;
+
+fn run(scenario: &Scenario) -> RunOutcome {
+    run_one(scenario, 0, scenario.seed, RunOptions::default())
+}
+
+fn broken_promise(outcome: &RunOutcome) -> Option<String> {
+    let found = outcome.violations.iter().find(|found| found.rule == Rule::BrokenPromise)?;
+    Some(found.breach.to_string())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: sweep(4, 200),
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn the_cluster_behaves_like_its_reference_model(drawn in scenarios(Profile::Calm)) {
+        let outcome = run(&drawn);
+        prop_assert!(outcome.seen.is_some(), "{:?}", drawn.notes);
+        prop_assert_eq!(examine(&outcome), None, "{}", render(&drawn, &[]));
+    }
+
+    /// A shrinker makes such changes, and must not create a failure with them.
+    #[test]
+    fn a_run_without_some_of_its_parts_breaks_no_promise(
+        mut drawn in scenarios(Profile::Calm),
+        kept in prop::collection::vec(prop::bool::weighted(0.7), 64),
+    ) {
+        let mut kept = kept.into_iter();
+        drawn.variants[0].faults.retain(|_| kept.next().unwrap_or(true));
+        drawn.variants[0].workloads.retain(|_| kept.next().unwrap_or(true));
+        if let Some(smaller) = reparsed(&drawn) {
+            prop_assert_eq!(broken_promise(&run(&smaller)), None, "{}", render(&smaller, &[]));
+        }
+    }
+}
+
+#[test]
+fn a_file_that_is_no_longer_calm_says_so_and_is_not_checked() {
+    let edits: [fn(&mut Scenario); 3] = [
+        |file| file.variants[0].cluster.config.min_insync_replicas = 1,
+        |file| file.duration = Some(Duration::from_secs(1)),
+        |file| {
+            for fault in &mut file.variants[0].faults {
+                fault.when = When::At(Duration::from_secs(1));
+            }
+        },
+    ];
+
+    for edit in edits {
+        let mut file = scenario(Profile::Calm, 1);
+        edit(&mut file);
+        let file = reparsed(&file).expect("it is still valid");
+        assert!(file.notes.iter().any(|note| note.contains("is not calm")), "{:?}", file.notes);
+        assert!(run(&file).seen.is_none());
+    }
+}
+
+#[test]
+fn the_file_of_a_broken_promise_repeats_it() {
+    let defects = Defects::NONE.with(Defect::IgnoreLastStableOffset);
+    let (drawn, message) = (1..=40)
+        .map(|seed| campaign::scenario(Profile::Calm, defects, seed))
+        .filter(|drawn| drawn.variants[0].has_transactions())
+        .find_map(|drawn| broken_promise(&run(&drawn)).map(|message| (drawn, message)))
+        .expect("the model notices the defect");
+
+    assert!(message.contains("which was aborted. That was in step"), "{message}");
+    assert_eq!(broken_promise(&run(&reparsed(&drawn).expect("it is valid"))), Some(message));
+}
+
+#[test]
+fn every_promise_is_seen_broken() {
+    let mut unseen = BTreeSet::from_iter(Promise::VARIANTS.iter().copied());
+    for seed in 1..=60 {
+        let drawn = scenario(Profile::Calm, seed);
+        let variant = &drawn.variants[0];
+        let steps = &calm::steps(variant, None).expect("it is calm");
+        let outcome = run(&drawn);
+        assert_eq!(broken_promise(&outcome), None, "seed {seed}");
+
+        unseen.retain(|promise| {
+            let history = &falsified_history(*promise, &outcome.history);
+            let all = outcome.seen.iter().flatten().cloned();
+            let seen = &Vec::from_iter(all.flat_map(|seen| falsified(*promise, seen)));
+            let run = CalmRun { variant, steps, origin: outcome.started_at, history, seen };
+            !run.check().is_err_and(|difference| difference.promise == *promise)
+        });
+        if unseen.is_empty() {
+            return;
+        }
+    }
+    panic!("the model never missed {unseen:?}");
+}
+
+/// What a caller would have seen in place of `seen`, if the cluster did not keep a promise.
+fn falsified(promise: Promise, mut seen: Seen) -> Vec<Seen> {
+    use MemberEvent::{Owns, Placed, Received};
+    use Sight::Event;
+    use TraceKind::Member;
+
+    let original = seen.clone();
+    match (promise, &mut seen.sight) {
+        (Promise::ReadsFollowLog, Sight::Polled { offset: 1, .. })
+        | (Promise::Assignment, Event(Member(Owns { .. })))
+        | (Promise::CleanHandover, Event(TraceKind::Committed { .. }) | Sight::Settled) => {
+            return Vec::new();
+        }
+        (Promise::CleanHandover, Event(Member(Placed { offset, .. }))) => *offset = 0,
+        (Promise::OffsetsStay, Sight::Offsets { offsets, .. }) => offsets.clear(),
+        (Promise::Seeks, Event(Member(Placed { offset, by, .. }))) => {
+            *offset += 3;
+            *by = Placement::Latest;
+        }
+        (Promise::SteadyGroup, Event(TraceKind::Committed { .. })) if original.at.as_millis() > 15_000 => {
+            seen.sight = Event(Member(Owns { partitions: Vec::new() }));
+        }
+        (Promise::AcknowledgementsStay, &mut Event(Member(Received { partition, offset, value, .. }))) => {
+            let accepted = Event(TraceKind::Processed { partition, offset, value });
+            let confirmed = Sight::Acknowledged { partition, offset, is_confirmed: true };
+            let between = [accepted, confirmed].map(|sight| Seen { sight, ..seen });
+            return [&[original][..], &between, &[seen]].concat();
+        }
+        (Promise::Locks, Event(Member(Received { .. }))) => return vec![original, seen],
+        (Promise::TopicsStay, Sight::Partitions(listed)) => listed.clear(),
+        (Promise::Settles, Sight::Partitions(listed)) => listed[0].isr.truncate(1),
+        _ => {}
+    }
+    vec![seen]
+}
+
+/// The same for the results of sends and transactions.
+fn falsified_history(promise: Promise, original: &History) -> History {
+    let mut history = original.clone();
+    for index in 0..history.len() {
+        let event = history.edit(index);
+        let Some(Value::Ops(ops)) = &mut event.value else { continue };
+        let Some(MicroOp::Send { key, offset, .. }) = ops.first_mut() else { continue };
+
+        match (promise, event.kind) {
+            (Promise::CallsSucceed, EventType::Ok) => event.error = Some(OperationError::TIMEOUT),
+            (Promise::OneOffset, EventType::Ok) if index > original.len() / 2 => *offset = Some(0),
+            (Promise::Fencing, EventType::Invoke) if event.f == Function::Txn => event.time = 0,
+            (Promise::ExactlyOnce, EventType::Ok) if key.starts_with("invoices") => {
+                ops.push(ops[0].clone());
+            }
+            _ => {}
+        }
+    }
+    history
+}
