@@ -134,10 +134,15 @@ fn falsified(promise: Promise, mut seen: Seen) -> Vec<Seen> {
             *offset += 3;
             *by = Placement::Latest;
         }
-        (Promise::SteadyGroup, Event(TraceKind::Committed { .. })) if original.at.as_millis() > 15_000 => {
+        (Promise::SteadyGroup, Event(TraceKind::Committed { .. }))
+            if original.at.as_millis() > 15_000 =>
+        {
             seen.sight = Event(Member(Owns { partitions: Vec::new() }));
         }
-        (Promise::AcknowledgementsStay, &mut Event(Member(Received { partition, offset, value, .. }))) => {
+        (
+            Promise::AcknowledgementsStay,
+            &mut Event(Member(Received { partition, offset, value, .. })),
+        ) => {
             let accepted = Event(TraceKind::Processed { partition, offset, value });
             let confirmed = Sight::Acknowledged { partition, offset, is_confirmed: true };
             let between = [accepted, confirmed].map(|sight| Seen { sight, ..seen });

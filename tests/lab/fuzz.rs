@@ -85,8 +85,8 @@ fn a_seed_means_one_scenario() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_variation_has_the_same_brokers_topics_and_clients() {
     for profile in Profile::ALL.into_iter().filter(|profile| *profile != Profile::Calm) {
-let seeds = (1..).filter(|seed| !faultline_fuzz::generate::is_calm(profile, *seed));
-let mut with_other_faults = 0;
+        let seeds = (1..).filter(|seed| !faultline_fuzz::generate::is_calm(profile, *seed));
+        let mut with_other_faults = 0;
         for (seed, number) in seeds.take(20).flat_map(|seed| [(seed, 1), (seed, 2)]) {
             let (original, varied) =
                 (scenario(profile, seed), scenario(profile, variation(seed, number)));

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::Placement;
-use faultline_scenario::calm::Change;
-use faultline_scenario::{AdminAction, Membership, Role, SeekTo, Workload};
+use faultline_scenario::calm::{Change, Step};
+use faultline_scenario::{AdminAction, Ending, Membership, Role, SeekTo, Workload};
 use faultline_trace::{MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -37,6 +37,20 @@ struct Member<'a> {
     positions: BTreeMap<Name, i64>,
 }
 
+impl Member<'_> {
+    /// A static member keeps its place if it returns at once (KIP-345).
+    fn joins_or_leaves(&self, step: &Step) -> bool {
+        let mut times = vec![self.client.start];
+        if let Some(Ending { at, back_after, .. }) = self.plan.ending {
+            let is_static = self.config.group_instance_id.is_some();
+            if !is_static || back_after.is_none_or(|after| after > PROMPTLY) {
+                times.extend([at, at + back_after.unwrap_or_default()]);
+            }
+        }
+        times.iter().any(|time| (step.begins..step.settled).contains(time))
+    }
+}
+
 /// How far a group has come in one partition.
 #[derive(Clone, Copy, Default)]
 struct Progress {
@@ -54,6 +68,8 @@ struct Progress {
     may_repeat: bool,
     /// The reader must have tried to commit by this time.
     commit_due: Option<Time>,
+    /// The time of its last confirmed commit.
+    committed_at: Time,
 }
 
 impl<'a> Group<'a> {
@@ -132,9 +148,15 @@ impl<'a> Group<'a> {
                 member.positions.clear();
             }
             TraceKind::ReadFailed { ref error, .. } => {
-                // The coordinator may still hold the place of a static member's last process.
-                let is_static = self.members[&name].config.group_instance_id.is_some();
-                let may_fail = is_static && now.upsets(&name);
+                // The coordinator may still hold the place of a static member's last process. And
+                // a group that has changed its protocol does not know an expelled member.
+                let config = self.members[&name].config;
+                let is_mixed = self
+                    .members
+                    .values()
+                    .any(|own| own.config.group_protocol != config.group_protocol);
+                let may_fail =
+                    now.upsets(&name) && (config.group_instance_id.is_some() || is_mixed);
                 ensure!(may_fail, CallsSucceed, subject, "a poll of {name} failed: {error}");
             }
             _ => {}
@@ -156,19 +178,44 @@ impl<'a> Group<'a> {
             Change::Work => false,
             // A member whose transaction times out may restart.
             Change::ServerExit => self.members.values().any(|own| own.plan.output.is_some()),
-            Change::Membership { group } => *group == *self.name,
+            Change::Membership { group } => {
+                *group == *self.name
+                    && self.members.values().any(|member| member.joins_or_leaves(now.step))
+            }
             Change::ClientFailure(_) => self.members.keys().any(|name| now.step.fails(name)),
             Change::Request(request) => {
                 matches!(request, CreatePartitions { .. } | DeleteTopic { .. } | CreateTopic { .. })
             }
-            Change::MessageFailure | Change::ServerSilence | Change::Restart => true,
+            Change::MessageFailure
+            | Change::ServerSilence
+            | Change::ServerPowerLoss
+            | Change::Restart => true,
         })
     }
 
     fn assign(&mut self, now: Now<'_>, name: Name, partitions: &[Name]) -> Kept {
         let before = std::mem::replace(&mut self.member(name).owned, partitions.to_vec());
         if let Some(&lost) = before.iter().find(|own| !partitions.contains(own)) {
-            ensure!(self.may_rebalance(now), SteadyGroup, lost, "{name} had to give it up");
+            let is_closing = self.members[&name]
+                .plan
+                .ending
+                .is_some_and(|end| now.origin + end.at <= now.at && now.step.begins <= end.at);
+            ensure!(
+                is_closing || self.may_rebalance(now),
+                SteadyGroup,
+                lost,
+                "{name} had to give it up"
+            );
+        }
+
+        // A cooperative member commits before it joins, and reads on until it learns what it loses
+        // (`ConsumerCoordinator.onJoinPrepare`).
+        let config = self.members[&name].config;
+        if config.enable_auto_commit && config.partition_assignment_strategy.is_cooperative() {
+            for lost in before.iter().filter(|own| !partitions.contains(own)) {
+                let progress = self.partitions.entry(*lost).or_default();
+                progress.may_repeat |= now.origin + now.step.begins <= progress.committed_at;
+            }
         }
         if now.upsets(&name) {
             self.permit_repeats(name);
@@ -310,6 +357,7 @@ impl<'a> Group<'a> {
         if progress.reader == Some(name) {
             progress.confirmed = Some(offset.min(progress.next));
             progress.may_repeat &= offset < progress.next;
+            progress.committed_at = now.at;
             progress.commit_due = None;
         }
         Ok(())

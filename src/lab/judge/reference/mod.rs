@@ -1,9 +1,9 @@
 //! The reference model of calm runs: what Kafka promises to its callers.
 //!
-//! A log is a list of records (`logs`), which the results of sends fill (`writes`). A consumer group
-//! is an offset for each partition (`groups`), and a share group a state for each record (`shares`).
-//! `topics` has what administrators have asked for. The model gets only what callers have [`Seen`],
-//! so it can also judge Kafka's own brokers.
+//! A log is a list of records (`logs`), which the results of sends fill (`writes`). A consumer
+//! group is an offset for each partition (`groups`), and a share group a state for each record
+//! (`shares`). `topics` has what administrators have asked for. The model gets only what callers
+//! have [`Seen`], so it can also judge Kafka's own brokers.
 //!
 //! A reader may get a record before its producer gets the acknowledgement. So the logs are built
 //! first, and everything else is then replayed against them. The replay ends at the first broken

@@ -210,9 +210,10 @@ impl<'a> ShareGroup<'a> {
             return Ok(());
         }
         delivery.confirmed = Some(now.at);
+        let count = delivery.count;
 
-        // A leader also confirms an acknowledgement that comes after the end of its lock, if the
-        // record is finished by then. Otherwise only one delivery can finish a record.
+        // A new leader repeats a delivery only if its predecessor has not stored the result. But
+        // a leader confirms any acknowledgement that comes late, once the record is finished.
         let is_in_time = |own: &&Delivery| {
             let step = self.run.step(own.at);
             let was_held_up =
@@ -220,7 +221,7 @@ impl<'a> ShareGroup<'a> {
             !was_held_up && own.finished().is_some_and(|at| at < own.at + self.lock / 2)
         };
         ensure!(
-            deliveries.iter().filter(is_in_time).count() <= 1,
+            deliveries.iter().filter(|own| own.count == count).filter(is_in_time).count() <= 1,
             AcknowledgementsStay,
             partition,
             "{member} finished offset {offset}, and so did another delivery"

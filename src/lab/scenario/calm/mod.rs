@@ -14,8 +14,8 @@ use itertools::Itertools as _;
 
 pub use self::settings::{REPLICAS, Required, required_of_brokers, required_of_client};
 use crate::{
-    Action, AdminAction, DiskAction, EndingKind, Fault, Leeway, NetworkAction, OnError,
-    ProcessAction, Target, Variant, When, Workload,
+    Action, AdminAction, CommitStyle, DiskAction, EndingKind, Fault, Leeway, NetworkAction,
+    OnError, ProcessAction, Target, Variant, When, Workload,
 };
 
 /// An orderly change takes a few heartbeats. This is shorter than a member's session, so a group
@@ -63,6 +63,8 @@ pub enum Change {
     ServerExit,
     /// One server falls silent.
     ServerSilence,
+    /// One server falls silent, and forgets its connections.
+    ServerPowerLoss,
     /// All brokers or all controllers restart.
     Restart,
 }
@@ -126,8 +128,8 @@ impl Step {
 
     /// Whether a server or the network fails.
     pub fn has_outage(&self) -> bool {
-        use Change::{MessageFailure, Restart, ServerExit, ServerSilence};
-        let outages = [MessageFailure, ServerExit, ServerSilence, Restart];
+        use Change::{MessageFailure, Restart, ServerExit, ServerPowerLoss, ServerSilence};
+        let outages = [MessageFailure, ServerExit, ServerSilence, ServerPowerLoss, Restart];
         self.changes.iter().any(|change| outages.contains(change))
     }
 
@@ -144,8 +146,8 @@ impl Step {
         matches!(self.request(), Some(Reassign { .. } | ElectPreferred { .. }))
     }
 
-    /// A step has at most one failure and one request. Only a move of leaders may meet anything
-    /// but work, and no request may meet the failure of a server.
+    /// A step has at most one failure and one request. A request meets only work, except that
+    /// leaders may move while clients or messages fail.
     fn is_tolerated(&self) -> bool {
         let count = |is: fn(&Change) -> bool| self.changes.iter().filter(|own| is(own)).count();
         let requests = count(|change| matches!(change, Change::Request(_)));
@@ -155,7 +157,9 @@ impl Step {
         let of_clients = count(|change| matches!(change, Change::ClientFailure(_))).min(1);
         let of_others = of_clients + count(|change| *change == Change::MessageFailure);
 
-        if requests > 0 && !self.moves_leaders() {
+        // A JoinGroup that meets a power loss waits for a whole `max.poll.interval.ms`.
+        let loses_power = self.changes.contains(&Change::ServerPowerLoss);
+        if loses_power || (requests > 0 && !self.moves_leaders()) {
             return count(|change| *change != Change::Work) == 1;
         }
         of_servers + of_others <= 1 && of_servers + requests <= 1
@@ -279,12 +283,12 @@ fn failure(fault: &Fault, variant: &Variant) -> Option<Change> {
             Some(Change::ServerSilence)
         }
         Action::Process(PowerLoss(_)) if is_one && is_power_loss_noticed => {
-            Some(Change::ServerSilence)
+            Some(Change::ServerPowerLoss)
         }
         Action::Disk { what: DiskAction::Replace, .. }
             if matches!(target, Target::Broker(_)) && is_power_loss_noticed =>
         {
-            Some(Change::ServerSilence)
+            Some(Change::ServerPowerLoss)
         }
         _ => None,
     }
@@ -341,9 +345,15 @@ fn next_creation(name: &str, deleted: Duration, variant: &Variant) -> Option<Dur
     times.filter(|at| *at > deleted).min()
 }
 
-/// A member follows its topic through a deletion. A producer must not send while it is missing.
+/// A producer must not send while its topic is missing. A member follows the topic, unless it
+/// commits automatically: it would retry that commit until the new topic takes the old offset.
 fn survives_deletion(client: &Workload, deleted: Duration, created: Option<Duration>) -> bool {
-    let Some(load) = client.load() else { return client.membership().is_some() };
+    let Some(load) = client.load() else {
+        let commits_itself =
+            client.membership().is_some_and(|member| member.commit != CommitStyle::Automatic);
+        return commits_itself || client.sharing().is_some();
+    };
+
     let sending = load.rate.map_or(Duration::ZERO, |rate| rate.due(load.records));
     let is_before = client.start + sending + Duration::from_secs(1) < deleted;
     is_before || created.is_some_and(|created| created + ORDERLY < client.start)

@@ -9,8 +9,8 @@ use faultline_world::sim::LinkModel;
 
 use super::{NotCalm, has_shares};
 use crate::{
-    Action, AdminAction, CommitStyle, Leeway, Membership, OnSendError, ProduceLoad, Role, Variant,
-    Workload,
+    Action, AdminAction, CommitStyle, Leeway, Membership, OnSendError, ProduceLoad, Role, Sharing,
+    Variant, Workload,
 };
 
 /// Keys with the values that they must have.
@@ -118,6 +118,10 @@ pub fn required_of_client(workload: &Workload, variant: &Variant) -> Required {
         required.push(("request.timeout.ms", "2000"));
     }
 
+    if workload.sharing().is_some_and(Sharing::is_record_limit) {
+        // It asks one broker after another, and waits at each that has no records.
+        required.push(("fetch.max.wait.ms", "100"));
+    }
     if matches!(workload.role, Role::Consumer { .. }) {
         required.push(("auto.offset.reset", "earliest"));
     }

@@ -60,6 +60,8 @@ impl Machine {
         if self.setup.has_output {
             table.set("commit", "transaction").set("output", "invoices");
             table.config("transaction.timeout.ms", 3_000);
+        } else if self.setup.recreates {
+            table.set("commit", self.dice.pick(&["after", "before"]));
         } else {
             table.set("commit", self.dice.pick(&["automatic", "automatic", "after", "before"]));
             self.dice.vary(&mut table, &[("auto.commit.interval.ms", &["2000"])]);
@@ -146,7 +148,10 @@ impl Machine {
             }
             Protocol::Share => {
                 table.set("commit", self.dice.pick(&["automatic", "after"]));
-                self.dice.vary(&mut table, &[("share.acquire.mode", &["record_limit"])]);
+                self.dice.vary(
+                    &mut table,
+                    &[("share.acquire.mode", &["record_limit", "batch_optimized"])],
+                );
                 can_reject = self.dice.chance(70);
                 if can_reject {
                     table.set("on-error", self.dice.pick(&["release", "release", "reject"]));

@@ -35,6 +35,7 @@ enum Transition {
     AlterConfig,
     Upgrade,
     FailServer,
+    CutPower,
     FailMessage,
     FailDuringJoin,
     FenceShareWrite,
@@ -45,7 +46,7 @@ impl Machine {
     pub(super) fn take_steps(&mut self) {
         self.begin();
 
-        let steps = self.dice.draw(3..=6_usize);
+        let steps = self.dice.draw(4..=8_usize);
         while self.step < steps {
             let mut choices = Vec::new();
             for &transition in Transition::VARIANTS {
@@ -91,6 +92,7 @@ impl Machine {
                 setup.has_transactions
             }
             Read => !setup.recreates,
+            CutPower => !setup.has_transactions && !setup.has_share_group,
             Join => has_room,
             Migrate => has_room && setup.has_group && is_plain,
             FailDuringJoin => has_room && is_plain,
@@ -98,6 +100,8 @@ impl Machine {
             FailMember => !self.members.is_empty(),
             Seek => self.members.iter().any(|member| member.can_seek),
             RejectRecords => self.members.iter().any(|member| member.can_reject),
+            // The outputs of records that are read again would count as duplicates.
+            ResetOffsets if setup.has_output => false,
             ResetOffsets => setup.has_group && self.members.iter().all(|member| member.can_end),
             CreatePartitions => self.partitions < 4,
             RecreateTopic => setup.recreates,
@@ -127,9 +131,10 @@ impl Machine {
                 self.add_transactions("returns", self.start_ms());
             }
             Transition::AbandonTransaction => {
-                let id = self.dice.pick(&["returns", "batch"]);
-                let lives_ms = self.dice.draw(200..BURST_MS);
-                self.add_transactions(id, self.start_ms()).time("exit-after", lives_ms);
+                self.abandon_transaction();
+                if self.dice.chance(50) {
+                    self.fail_server(self.start_ms() + BURST_MS);
+                }
             }
             Transition::FenceProducer => {
                 self.add_transactions("returns", self.start_ms());
@@ -164,10 +169,7 @@ impl Machine {
             }
             Transition::RecreateTopic => unreachable!("it has no records"),
             Transition::DeleteRecords => self.delete_records(at_ms),
-            Transition::MoveLeaders => {
-                let at_ms = self.change_preferred_leader(at_ms);
-                self.fault("elect-preferred", "orders", at_ms);
-            }
+            Transition::MoveLeaders => self.move_leaders(at_ms),
             Transition::MoveCoordinator => self.reassign("__consumer_offsets", at_ms),
             Transition::MoveToOtherDisk => {
                 let broker = self.dice.draw(1..=self.setup.brokers);
@@ -186,6 +188,9 @@ impl Machine {
                 self.untargeted_fault("upgrade", at_ms).config("transaction.version", 2);
             }
             Transition::FailServer => self.fail_server(at_ms),
+            Transition::CutPower => {
+                self.hit_server(&["power-loss", "power-loss", "disk-replace"], at_ms)
+            }
             Transition::FailMessage => self.fail_message(at_ms),
             Transition::FailDuringJoin => self.fail_during_join(at_ms),
             Transition::FenceShareWrite => self.fence_share_write(at_ms),
@@ -209,6 +214,13 @@ impl Machine {
 
     fn message_fault(&mut self, action: &str, request: &str, at_ms: u64) -> &mut Table {
         self.untargeted_fault(action, at_ms).set("request", request)
+    }
+
+    /// A producer exits in the middle of its records, so a coordinator has to end its transaction.
+    fn abandon_transaction(&mut self) {
+        let id = self.dice.pick(&["returns", "batch"]);
+        let lives_ms = self.dice.draw(200..BURST_MS);
+        self.add_transactions(id, self.start_ms()).time("exit-after", lives_ms);
     }
 
     /// A producer stands still until its transaction has timed out, or a successor has fenced it.
@@ -272,6 +284,12 @@ impl Machine {
 
     /// The members of the consumer group stop, and the next step resets its offsets.
     fn reset_offsets(&mut self, at_ms: u64) {
+        if self.dice.chance(20) {
+            // The coordinator must reject this while the group has members.
+            self.fault("reset-offsets", "orders", at_ms).set("group", GROUP).set("to-offset", 0);
+            return;
+        }
+
         for member in self.members.clone().into_iter().filter(|member| member.group == 0) {
             self.end(member, "stop", at_ms);
         }
@@ -313,6 +331,16 @@ impl Machine {
         self.next_step()
     }
 
+    fn move_leaders(&mut self, at_ms: u64) {
+        let at_ms = self.change_preferred_leader(at_ms);
+        if self.setup.has_share_group && self.members.len() > 1 {
+            // The locked records of this member leave a gap in the state that the new leader loads.
+            let member = self.pick_member(|_| true);
+            self.fault("pause", &member.target(), self.start_ms()).time("for", 1_500);
+        }
+        self.fault("elect-preferred", "orders", at_ms);
+    }
+
     /// A leader's write of the share state arrives after its successor has read that state.
     fn fence_share_write(&mut self, at_ms: u64) {
         let at_ms = self.change_preferred_leader(at_ms);
@@ -325,6 +353,10 @@ impl Machine {
     }
 
     fn fail_server(&mut self, at_ms: u64) {
+        self.hit_server(&["crash", "crash", "controlled-shutdown", "pause", "isolate"], at_ms);
+    }
+
+    fn hit_server(&mut self, actions: &[&str], at_ms: u64) {
         let broker = format!("broker({})", self.dice.draw(1..=self.setup.brokers));
         let mut targets =
             vec![broker.clone(), "leader(orders-0)".to_owned(), "controller".to_owned()];
@@ -336,11 +368,7 @@ impl Machine {
             targets.push(format!("share-coordinator({SHARE_GROUP}, orders-0)"));
         }
 
-        let mut actions = vec!["crash", "crash", "controlled-shutdown", "pause", "isolate"];
-        if !self.setup.has_transactions && !self.setup.has_share_group {
-            actions.extend(["power-loss", "power-loss", "disk-replace"]);
-        }
-        let action = self.dice.pick(&actions);
+        let action = self.dice.pick(actions);
         let target = match (action, self.dice.pick(&targets)) {
             ("disk-replace", _) => broker.replace("broker", "disk"),
             ("controlled-shutdown", target) if target == "controller" => broker,
@@ -406,6 +434,10 @@ impl Machine {
     /// All servers restart, and then all members. That turns wrong stored state into harm.
     fn restart_everything(&mut self) {
         let at_ms = self.next_step();
+        if self.setup.has_transactions && self.dice.chance(30) {
+            self.abandon_transaction();
+        }
+
         // Kafka may forget a deletion if all replicas crash (KAFKA-4586).
         let has_deleted = self.faults.iter().any(|fault| fault.lines.contains("delete-records"));
         let action =
@@ -439,7 +471,7 @@ fn weight(transition: Transition) -> usize {
     match transition {
         FailServer | RecreateTopic | RejectRecords => 12,
         Join | Leave | InterleaveTransactions | FailMessage => 8,
-        FailMember | FailDuringJoin | CreatePartitions | MoveToOtherDisk => 6,
+        CutPower | FailMember | FailDuringJoin | CreatePartitions | MoveToOtherDisk => 6,
         AbandonTransaction | FenceProducer | StallProducer | Bounce | Seek | Migrate => 4,
         DeleteRecords | MoveLeaders | ResetOffsets | Upgrade | FenceShareWrite => 4,
         Read | MoveCoordinator | AlterConfig => 2,

@@ -209,11 +209,14 @@ impl ClusterState {
         left: &[BatchInfo],
     ) -> Option<Breach> {
         let (_, replica) = self.view(index, broker);
-        let before: Vec<BatchInfo> =
-            replica.range(from, to).iter().filter(|old| old.base_offset >= from).copied().collect();
+        // The cleaner rewrites whole segments, also their batches below the start of the log.
+        let log_start = replica.log.log_start();
+        let is_in_log = |batch: &&BatchInfo| batch.last_offset >= log_start;
+        let in_range = replica.range(from, to).iter().filter(|old| old.base_offset >= from);
+        let before: Vec<BatchInfo> = in_range.filter(is_in_log).copied().collect();
 
         let partition = &mut self.partitions[index];
-        let mut left = left.iter().peekable();
+        let mut left = left.iter().filter(is_in_log).peekable();
         // The range is empty until a batch has changed.
         let mut changed = UNBOUNDED..Offset::ZERO;
         for old in &before {
