@@ -20,6 +20,9 @@ pub enum Profile {
     Transactions,
     /// Members of share groups that fail, and faults of their leaders and coordinators.
     Share,
+    /// One step at a time under safe settings, compared with a reference model. Only [`scenarios`]
+    /// can draw that, so for [`schedules`] it means `All`.
+    Calm,
     /// All of them.
     All,
 }
@@ -32,6 +35,7 @@ impl Profile {
             Profile::Groups => faultline_fuzz::Profile::Groups,
             Profile::Transactions => faultline_fuzz::Profile::Transactions,
             Profile::Share => faultline_fuzz::Profile::Share,
+            Profile::Calm => faultline_fuzz::Profile::Calm,
             Profile::All => faultline_fuzz::Profile::All,
         }
     }

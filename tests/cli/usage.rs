@@ -661,12 +661,12 @@ fn a_campaign_and_its_merged_shards_list_the_same_missing_pairs() {
     };
 
     let fuzz = "fuzz --profile storage --seeds";
-    let of_three = missing(&format!("{fuzz} 3"));
-    assert!(of_three.len() < missing(&format!("{fuzz} 1")).len());
-    assert!(said(&format!("{fuzz} 1")).contains("pairs of features did not occur: "));
+    let of_six = missing(&format!("{fuzz} 6"));
+    assert!(of_six.len() < missing(&format!("{fuzz} 2")).len());
+    assert!(said(&format!("{fuzz} 2")).contains("pairs of features did not occur: "));
 
-    said(&format!("{fuzz} 3 --shard 1/1 --out shards"));
-    assert_eq!(missing("merge shards"), of_three);
+    said(&format!("{fuzz} 6 --shard 1/1 --out shards"));
+    assert_eq!(missing("merge shards"), of_six);
     let merged = said("merge shards");
     assert!(merged.contains("did not occur: ") && merged.contains("points were reached"));
 }

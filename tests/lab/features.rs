@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use faultline_fuzz::features::{Feature, Features, Pairs};
 use faultline_fuzz::generate::{can_vary, is_calm, scenario, variation};
+use faultline_fuzz::hunt::{self, Reached};
 use faultline_fuzz::{Profile, decisions};
 use faultline_judge::RunOutcome;
 use faultline_testkit::sweep;
@@ -71,27 +72,47 @@ fn past(outcome: &RunOutcome, until: Duration) -> Vec<String> {
     past.map(|event| format!("{event:?}")).collect()
 }
 
-fn assert_variation_keeps_past(profile: Profile, seed: u64) {
+/// Returns whether the future differs. It need not, since a new fault can find nothing to hit.
+fn assert_variation_keeps_past(profile: Profile, seed: u64) -> bool {
     let original = scenario(profile, seed);
     let (outcome, reached) = decisions::run(&original);
     let variations = reached
         .into_iter()
+        .filter(|(_, at)| *at < decisions::latest_start(&original))
         .filter_map(|(decision, at)| Some((variation(seed, at, 0)?, decision, at)));
     let (latest, decision, at) = variations.max().expect("every run makes decisions");
 
     let varied = scenario(profile, latest);
-    assert_ne!(varied.variants[0].faults, original.variants[0].faults);
-
     let (again, _) = decisions::run(&varied);
     assert!(again.asked.contains(decision), "{profile:?} {latest} misses {decision}");
-    for (event, expected) in past(&again, at).into_iter().zip(past(&outcome, at)) {
+
+    let repeated = past(&again, at);
+    let expected = past(&outcome, at);
+    for (event, expected) in repeated.iter().zip(&expected) {
         assert_eq!(event, expected, "{profile:?} {latest}");
     }
+    assert_eq!(repeated.len(), expected.len(), "{profile:?} {latest}");
+    assert!(!expected.is_empty());
+    again.messages != outcome.messages
 }
 
 #[test]
 fn a_variation_keeps_its_past_and_reaches_its_decision_again() {
-    assert_variation_keeps_past(Profile::All, 1);
+    assert!(assert_variation_keeps_past(Profile::All, 1));
+}
+
+#[test]
+fn half_of_a_hunt_retimes_the_same_faults() {
+    let original = scenario(Profile::Storage, 1);
+    let reached = [Reached { seed: 1, at: decisions::latest_start(&original) }];
+    let seeds = hunt::variations(&reached, hunt::EASY + hunt::BLOCK).take(8);
+    let varied = seeds.map(|seed| scenario(Profile::Storage, seed));
+    let retimed = Vec::from_iter(varied.filter(|varied| varied.seed != original.seed));
+
+    let faults = &original.variants[0].faults;
+    assert_eq!(retimed.len(), 4);
+    assert!(retimed.iter().all(|other| other.variants[0].faults.len() == faults.len()));
+    assert!(retimed.iter().any(|other| other.variants[0].faults != *faults));
 }
 
 #[test]

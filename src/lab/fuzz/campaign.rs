@@ -598,6 +598,8 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
 
     let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
     let is_original = campaign.own.is_none() && generate::can_vary(campaign.profile, seed);
+    // Whoever repeats one seed does not need a list of all that it lacks.
+    let has_pairs = is_original && campaign.seeds > 1;
 
     // In a search for defects, a failure counts only if it goes away without them.
     let counts = |failure: &Failure| {
@@ -605,7 +607,7 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
     };
     Attempt {
         decisions: if is_original { decisions } else { Decisions::new() },
-        features: if is_original { Some(Features::of(&scenario.variants[0])) } else { None },
+        features: if has_pairs { Some(Features::of(&scenario.variants[0])) } else { None },
         failure: failure.filter(counts),
         known: known.into_iter().map(Cause::name).chain(observed.known).collect(),
         guarantees,

@@ -14,9 +14,17 @@ use faultline_world::Time;
 /// Reading the counters of all decisions at every event would slow a run down.
 const INTERVAL: Duration = Duration::from_millis(20);
 
-/// For each decision, a time of the scenario soon after the run first made it. Decisions after
-/// the scenario's duration are left out, because no fault can follow them.
+/// For each decision, a time of the scenario soon after the run first made it. A late decision
+/// gets the time [`latest_start`] instead.
 pub type Decisions = BTreeMap<Defect, Duration>;
+
+/// The latest start of a variation that leaves time for faults, and that its seed can hold.
+pub fn latest_start(scenario: &Scenario) -> Duration {
+    const END_MAX: Duration = Duration::from_secs(65);
+    const TIME_FOR_FAULTS: Duration = Duration::from_secs(2);
+
+    scenario.duration.unwrap_or(END_MAX).min(END_MAX).saturating_sub(TIME_FOR_FAULTS)
+}
 
 /// Runs the only variant of a scenario.
 pub fn run(scenario: &Scenario) -> (RunOutcome, Decisions) {
@@ -31,9 +39,7 @@ pub fn run(scenario: &Scenario) -> (RunOutcome, Decisions) {
     let mut decisions = Decisions::new();
     for (defect, seen_at) in &lock(&watch).first_seen {
         let time = outcome.started_at.max(*seen_at).since(outcome.started_at);
-        if scenario.duration.is_none_or(|duration| time < duration) {
-            decisions.insert(*defect, time);
-        }
+        decisions.insert(*defect, time.min(latest_start(scenario)));
     }
     (outcome, decisions)
 }

@@ -133,6 +133,15 @@ impl Reached {
     fn variation(self, number: u16) -> Option<u64> {
         generate::variation(self.seed, self.at, number)
     }
+
+    /// Alternates between the two, also among runs that get only one number each.
+    fn variation_or_retiming(self, number: u16) -> Option<u64> {
+        if (self.seed + u64::from(number)).is_multiple_of(2) {
+            self.variation(number)
+        } else {
+            Some(generate::retiming(self.seed, number))
+        }
+    }
 }
 
 /// Returns variations for the decisions that the fewest runs of a block have reached. Each varies
@@ -159,7 +168,8 @@ pub fn rare_variations(reached: &BTreeMap<Defect, Vec<Reached>>) -> BTreeSet<u64
 pub fn variations(reached: &[Reached], end: u64) -> impl Iterator<Item = u64> {
     let of_each = if end > EASY { BLOCK / (reached.len() as u64).max(1) } else { 0 };
     let numbers = 0..u16::try_from(of_each).expect("blocks are small");
-    numbers.flat_map(|number| reached.iter().filter_map(move |run| run.variation(number)))
+    numbers
+        .flat_map(|number| reached.iter().filter_map(move |run| run.variation_or_retiming(number)))
 }
 
 #[cfg(test)]

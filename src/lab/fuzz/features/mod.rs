@@ -20,7 +20,7 @@ use itertools::Itertools as _;
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::plan::planned;
+pub(crate) use self::plan::{by_chance, planned};
 pub use self::table::Feature;
 use crate::Profile;
 

@@ -29,7 +29,10 @@ impl Features {
         for fault in &variant.faults {
             features.note_fault(fault, variant);
         }
-        features
+
+        // For example, `read_committed` does nothing without transactions.
+        let effective = features.iter().filter(|feature| features.includes(feature.with_needs()));
+        effective.fold(Features::NONE, Features::with)
     }
 
     fn note(&mut self, feature: Feature, is_present: bool) {

@@ -64,13 +64,13 @@ fn round(profile: Profile, first_seed: u64) -> Round {
 }
 
 /// Each feature has its own random number, so a new row of the table does not change the others.
-fn by_chance(profile: Profile, seed: u64) -> Features {
+pub(crate) fn by_chance(profile: Profile, seed: u64) -> Features {
     let stream = seed ^ xxh3_64(profile.name().as_bytes());
 
     let mut features = Features::NONE;
     for feature in Feature::all() {
         let draw = xxh3_64_with_seed(feature.name().as_bytes(), stream) % 100;
-        if draw >= feature.percent(profile) {
+        if draw >= feature.percent_given(profile, features) {
             continue;
         }
 

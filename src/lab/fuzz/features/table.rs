@@ -45,6 +45,8 @@ macro_rules! table {
 // the other profiles. Broken disks are rare, because the losses that they allow hide real bugs.
 table! {
     //                  repl stor  grp  txn  all mirr share
+    Compaction          [  0,   8,   0,   8,  10,   0,   0];
+
     // Clients
     Groups              [  0,   0, 100,  50,  40,  83,   0];
     Transactions        [  0,   0,   0, 100,  30,  30,  35];
@@ -64,19 +66,17 @@ table! {
     ClientLimit         [  7,   7,   7,   7,   7,   0,   7];
 
     // The cluster
-    Compaction          [  0,   8,   0,   8,  10,   0,   0];
-    RetentionChecks     [  0,  50,   0,  15,  15,  15,   0];
     LogDirs             [  0,  20,   0,  20,  20,   0,   0];
     Racks               [ 10,   8,  10,  10,  10,   3,  10];
-    FarBroker           [ 30,  10,   6,  12,  12,   9,  30];
+    FarBroker           [ 30,  12,   6,  12,  12,   9,  30];
     WrongClock          [  0,   8,   0,   8,   8,   8,   0];
     UncleanElections    [  8,   8,   8,   8,   8,   8,   8];
     TopicOverrides      [ 10,  10,  10,  10,  10,   0,  10];
-    SmallIdBlocks       [  0,   0,   0,  10,  10,   0,   0];
+    SmallIdBlocks       [ 10,  10,  10,  10,  10,   0,  10];
     ReplicationThrottle [  4,   4,   4,   4,   4,   0,   4];
-    Quorum              [ 20,  18,  18,  18,  18,   0,  18];
+    Quorum              [ 20,  20,  20,  20,  20,   0,  20];
     CombinedRoles       [ 10,  10,  10,  10,  10,   0,  10] needs Quorum;
-    MetadataSnapshots   [ 10,   6,   6,   6,  10,   0,   6];
+    MetadataSnapshots   [  3,   3,   3,   3,   3,   0,   3];
 
     // Operators
     VoterChanges        [ 55,  55,  55,  55,  55,   0,  55] needs Quorum;
@@ -94,13 +94,33 @@ table! {
     HiddenIsrChange     [  5,   5,   5,   5,   5,   0,   5];
     ExpiredOnFollower   [  2,   2,   0,   2,   4,   0,   0];
     LongFault           [  3,   3,   3,   3,   3,   0,   3];
-    FailingDisk         [  0,  12,   3,   3,   4,   0,   0];
-    LyingDisk           [  0,  12,   3,   3,   4,   0,   0];
-    BitRot              [  0,  18,   0,   3,   6,   0,   0];
-    DropCache           [  0,  18,   3,   3,   4,   0,   0];
-    ReplaceDisk         [  0,  10,   3,   3,   4,   0,   0];
-    ClockStep           [  0,  12,   4,   4,   4,   0,   0];
+    FailingDisk         [  0,   8,   2,   2,   4,   0,   0];
+    LyingDisk           [  0,   6,   2,   2,   4,   0,   0];
+    BitRot              [  0,  14,   0,   3,   6,   0,   0];
+    DropCache           [  0,  10,   2,   2,   4,   0,   0];
+    ReplaceDisk         [  0,   5,   2,   2,   4,   0,   0];
+    ClockStep           [  0,   8,   4,   4,   4,   0,   0];
+
+    RetentionChecks     [  0,  45,   0,  15,  22,  15,   0];
 }
+
+/// A feature is likelier together with one that comes earlier in the table.
+struct Affinity {
+    feature: Feature,
+    given: Feature,
+    percent: u64,
+}
+
+const AFFINITIES: &[Affinity] = &[
+    // The cleaner has most to decide in a log with both kinds of marker.
+    Affinity { feature: Transactions, given: Compaction, percent: 60 },
+    Affinity { feature: Aborts, given: Compaction, percent: 80 },
+    // Voters fetch snapshots from each other.
+    Affinity { feature: MetadataSnapshots, given: Quorum, percent: 20 },
+    // Bit rot and wrong clocks can mislead retention.
+    Affinity { feature: RetentionChecks, given: BitRot, percent: 75 },
+    Affinity { feature: RetentionChecks, given: ClockStep, percent: 75 },
+];
 
 const _: () = assert!(TABLE.len() <= 64, "a set of features has 64 bits");
 
@@ -132,6 +152,17 @@ impl Feature {
     pub(super) fn percent(self, profile: Profile) -> u64 {
         let column = COLUMNS.iter().position(|column| *column == profile);
         column.map_or(0, |column| TABLE[self as usize].percents[column])
+    }
+
+    /// The chance in a scenario that has the `earlier` features.
+    pub(super) fn percent_given(self, profile: Profile, earlier: Features) -> u64 {
+        let usual = self.percent(profile);
+        if usual == 0 {
+            return 0;
+        }
+
+        let applies = |row: &&Affinity| row.feature == self && earlier.has(row.given);
+        AFFINITIES.iter().filter(applies).map(|row| row.percent).fold(usual, u64::max)
     }
 
     pub(super) fn with_needs(self) -> Features {

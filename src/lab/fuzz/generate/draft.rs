@@ -74,6 +74,7 @@ impl Draft {
 
         let mut variant = Variant {
             tolerance: None,
+            is_calm: false,
             point: Vec::new(),
             mirror: None,
             cluster: self.cluster,

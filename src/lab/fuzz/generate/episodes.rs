@@ -39,7 +39,7 @@ pub(super) enum Episode {
     Rot,
 }
 
-/// Draws one of the profile's episodes for a quarter of the scenarios.
+/// Draws one of the profile's episodes for a quarter or a third of the scenarios.
 pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option<Episode>> {
     use Episode::{Return, Rot, Succession, SwitchedOff, ThereAndBack};
     let of_profile = match profile {
@@ -47,7 +47,11 @@ pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option
             vec![Return, Return, Return, Return, ThereAndBack, ThereAndBack, Succession]
         }
         Profile::Storage => vec![Succession, Succession, Succession, SwitchedOff, Rot, Rot, Rot],
-        Profile::Groups | Profile::Transactions | Profile::All | Profile::Mirror => {
+        Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Mirror => {
             vec![Return, Return, ThereAndBack, Succession, SwitchedOff]
         }
     };
@@ -55,7 +59,10 @@ pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option
     // The cleaner would give corrupted data a valid CRC.
     let is_allowed = |episode: &Episode| !compacts || *episode != Rot;
     let allowed: Vec<Episode> = of_profile.into_iter().filter(is_allowed).collect();
-    prop_oneof![3 => Just(None), 1 => select(allowed).prop_map(Some)].boxed()
+
+    // Broken disks spoil many episodes of `storage`, so it draws more of them.
+    let without = if profile == Profile::Storage { 2 } else { 3 };
+    prop_oneof![without => Just(None), 1 => select(allowed).prop_map(Some)].boxed()
 }
 
 /// The faults of an episode. They refer to each other by their position in it, counting from 1.

@@ -14,6 +14,7 @@ mod absence;
 mod addresses;
 mod aim;
 mod applications;
+mod calm;
 mod clients;
 mod cluster;
 mod commands;
@@ -60,11 +61,12 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 pub use tolerated::{end_of_load, longest_limit};
 use variation::VARIATION;
+pub(crate) use variation::retiming;
 pub use variation::variation;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Profile, reparsed, single};
-use crate::features::{Feature, Features, planned};
+use crate::features::{Feature, Features, by_chance, planned};
 
 /// The time scale of a scenario: its timeouts, and the length and spacing of its faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -139,18 +141,22 @@ impl Shape {
 
 /// Generates the scenario of `seed` in `profile`. The scenario runs with the same seed.
 ///
-/// Seeds of 2^48 and above are [variations](variation()), which run with their original's seed.
+/// Seeds of 2^48 and above are [variations](variation()). Run them with the scenario's seed.
 pub fn scenario(profile: Profile, seed: u64) -> Scenario {
+    if is_calm(profile, seed) {
+        return Scenario { seed, ..draw(&calm::scenarios(), Profile::Calm, seed) };
+    }
+
     let (shape, original) = original(profile, seed % VARIATION);
     if seed < VARIATION {
         return original;
     }
-    draw(&variation::futures(original, &shape, seed), profile, seed)
+    draw(&variation::varied(original, &shape, seed), profile, seed)
 }
 
 /// Whether a seed is reserved for a calm run. The other seeds have all pairs of features.
 pub fn is_calm(profile: Profile, seed: u64) -> bool {
-    profile == Profile::All && seed < VARIATION && seed % 10 >= 7
+    profile == Profile::Calm || (profile == Profile::All && seed < VARIATION && seed % 10 >= 7)
 }
 
 /// Whether the run of a seed can have variations.
@@ -159,7 +165,8 @@ pub fn can_vary(profile: Profile, seed: u64) -> bool {
 }
 
 /// Draws a scenario with the planned features of its seed. A detail can defeat a feature, as when
-/// no drawn library has transactions, so the details are then drawn again.
+/// no drawn library has transactions, so the details are then drawn again. That makes details
+/// which remove other faults rarer than their weights say.
 fn original(profile: Profile, seed: u64) -> (Shape, Scenario) {
     // Nearly all plans succeed within a few attempts, but three features may exclude each other.
     const ATTEMPTS_MAX: u64 = 30;
@@ -204,10 +211,15 @@ const USUAL_ACTS: u64 = 50;
 
 /// A strategy for all scenarios of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    shape(profile)
+    let storms = shape(profile)
         .prop_flat_map(draft::drafts)
         .prop_map(|draft| draft::validated(draft.scenario()))
-        .boxed()
+        .boxed();
+    match profile {
+        Profile::Calm => calm::scenarios(),
+        Profile::All => prop_oneof![7 => storms, 3 => calm::scenarios()].boxed(),
+        _ => storms,
+    }
 }
 
 /// A strategy for the user's scenario under generated faults, which replace its own. The cluster,
@@ -357,7 +369,7 @@ fn without_rot(kinds: Vec<Kind>, groups: &[String]) -> Vec<Kind> {
 
 fn shape(profile: Profile) -> BoxedStrategy<Shape> {
     let seeds = (0..VARIATION).no_shrink();
-    seeds.prop_flat_map(move |seed| shape_with(profile, planned(profile, seed))).boxed()
+    seeds.prop_flat_map(move |seed| shape_with(profile, by_chance(profile, seed))).boxed()
 }
 
 prop_compose! {
@@ -398,7 +410,7 @@ fn brokers(profile: Profile, features: Features) -> impl Strategy<Value = u32> {
         }
         Profile::Mirror => select(&[1, 2, 2, 3][..]).boxed(),
         Profile::Storage => prop_oneof![6 => Just(3), 2 => Just(1), 2 => Just(2)].boxed(),
-        Profile::Transactions | Profile::All => {
+        Profile::Transactions | Profile::All | Profile::Calm => {
             prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)]
                 .boxed()
         }

@@ -3,6 +3,9 @@
 //! It keeps the run's seed, its setup and all that its faults have done until then. So it reaches
 //! the same rare decision, and tries other faults right after it. The upper bits of a variation's
 //! number hold that moment, so `faultline fuzz --seed` can repeat it like any other seed.
+//!
+//! Some defects do harm only if the state is right when they decide, and no later fault changes
+//! that. So the search for a named defect also tries retimings, which keep no past.
 
 use std::time::Duration;
 
@@ -13,29 +16,75 @@ use proptest::sample::select;
 
 use super::aim::aim;
 use super::{Shape, at_time, clients, faults};
+use crate::features::Feature;
 use crate::reparsed;
 
 /// The lowest seed that means a variation.
 pub(super) const VARIATION: u64 = 1 << 48;
 /// A seed must fit a signed integer, which leaves 15 bits. In these steps they span a minute.
 const STEP: Duration = Duration::from_millis(2);
+/// From this value on, those bits number the retimings.
+const FIRST_RETIMING: u64 = 32_000;
 
 /// The seed of a variation that keeps the run of `seed` until at least `kept`, in the scenario's
 /// time. Each `number` gives another one. Returns `None` if that time is too late for a seed.
 pub fn variation(seed: u64, kept: Duration, number: u16) -> Option<u64> {
     let steps = kept.as_nanos() / STEP.as_nanos() + 1 + u128::from(number);
-    let steps = i16::try_from(steps).ok()?;
+    if steps >= u128::from(FIRST_RETIMING) {
+        return None;
+    }
     Some(seed % VARIATION + steps as u64 * VARIATION)
 }
 
+/// The seed of a run with the setup and faults of `seed`, but with other delays and durations.
+pub(crate) fn retiming(seed: u64, number: u16) -> u64 {
+    seed % VARIATION + (FIRST_RETIMING + u64::from(number)) * VARIATION
+}
+
+/// Draws the variation or retiming that `seed` means.
+pub(super) fn varied(original: Scenario, shape: &Shape, seed: u64) -> BoxedStrategy<Scenario> {
+    if seed / VARIATION >= FIRST_RETIMING {
+        retimings(Scenario { seed, ..original }, shape)
+    } else {
+        futures(original, shape, seed)
+    }
+}
+
+/// Draws the factor for one time of a fault, in per cent.
+fn percent(shape: &Shape, least: u32) -> BoxedStrategy<u32> {
+    // These operators rely on a crash or a new disk between their steps.
+    if shape.features.has(Feature::VoterChanges) || shape.features.has(Feature::UnregisterBroker) {
+        return Just(100).boxed();
+    }
+    prop_oneof![Just(100), least..=200].boxed()
+}
+
+fn retimings(original: Scenario, shape: &Shape) -> BoxedStrategy<Scenario> {
+    let of_fault = prop::array::uniform3(percent(shape, 50));
+    let percents = vec(of_fault, original.variants[0].faults.len());
+
+    let retime = move |percents: Vec<[u32; 3]>| {
+        let mut retimed = original.clone();
+        for (fault, [wait, by, lasts]) in retimed.variants[0].faults.iter_mut().zip(percents) {
+            fault.after = fault.after * wait / 100;
+            fault.duration = fault.duration.map(|duration| duration * lasts / 100);
+            if let Some(delay) = fault.action.severity() {
+                *delay = *delay * by / 100;
+            }
+        }
+        reparsed(&retimed).unwrap_or_else(|| original.clone())
+    };
+    percents.prop_map(retime).boxed()
+}
+
 /// Draws the futures of a scenario, from the moment that the seed of a variation holds.
-pub(super) fn futures(original: Scenario, shape: &Shape, seed: u64) -> BoxedStrategy<Scenario> {
+fn futures(original: Scenario, shape: &Shape, seed: u64) -> BoxedStrategy<Scenario> {
     let end = original.duration.expect("a generated scenario has one");
     let last = end - Duration::from_millis(1);
     let future = Future { first: last.min(STEP * (seed / VARIATION) as u32), last };
 
     let variant = &original.variants[0];
-    let percents = vec(prop_oneof![Just(100), 20..=200_u32], variant.faults.len());
+    let percents = vec(percent(shape, 20), variant.faults.len());
     let added = vec(new_fault(shape.clone(), clients(&variant.workloads), future), 1..=3);
 
     let vary = move |(percents, added): (Vec<u32>, Vec<Fault>)| {

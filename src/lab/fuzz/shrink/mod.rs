@@ -359,6 +359,12 @@ fn lacks_coordinator(scenario: &Scenario) -> bool {
         || (variant.has_transactions() && is_too_many(config.transactions.topic_replication_factor))
 }
 
+/// Whether a scenario has `calm = true`, although the reference model cannot check it.
+fn is_falsely_calm(scenario: &Scenario) -> bool {
+    let variant = &scenario.variants[0];
+    variant.is_calm && faultline_scenario::calm::steps(variant, scenario.duration).is_err()
+}
+
 /// The number of faults whose kinds `[tolerate]` excludes. A milder fault can be of another kind.
 fn forbidden_faults(scenario: &Scenario) -> usize {
     let variant = &scenario.variants[0];
@@ -513,7 +519,7 @@ impl<'a> Search<'a> {
         let candidate = reparsed(candidate)?;
         let is_same =
             candidate.variants == self.best.variants && candidate.duration == self.best.duration;
-        let is_misconfigured = [sessions_end_by_themselves, lacks_coordinator]
+        let is_misconfigured = [sessions_end_by_themselves, lacks_coordinator, is_falsely_calm]
             .iter()
             .any(|has_mistake| has_mistake(&candidate) && !has_mistake(&self.best));
         if is_same
