@@ -2,12 +2,14 @@
 //! has to be linked.
 
 mod budget;
+mod calm;
 mod cost;
 mod drawn_answers;
 mod experiments;
 mod explanations;
 mod explore;
 mod faults;
+mod features;
 mod figures;
 mod fixes;
 mod fuzz;

@@ -57,6 +57,7 @@ fn shop(cluster: Cluster) -> Builder {
 fn a_property_that_always_fails_ends_with_15_lines_even_with_few_cases() {
     let profiles = [
         Profile::All,
+        Profile::Calm,
         Profile::Transactions,
         Profile::Share,
         Profile::Groups,

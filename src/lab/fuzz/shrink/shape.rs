@@ -32,6 +32,9 @@ const PLAIN_HARDWARE: [fn(&mut Cluster); 10] = [
 ];
 
 pub(super) fn simplify(search: &mut Search<'_>) {
+    // A failure that does not need the reference model can also lose the settings of a calm run.
+    search.offer_with(|variant| variant.is_calm = false);
+
     // Large steps come first, because proptest allows only four steps for each of a test's cases.
     for change in [only_first_producer, plain_cluster, plain_topics, plain_producers] {
         search.offer_with(change);

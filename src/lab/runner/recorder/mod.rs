@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use faultline_client::ConsumerRecord;
+use faultline_judge::reference::{Seen, Sight};
 use faultline_judge::state::members::MemberDetail;
 use faultline_judge::{ClusterState, ConnectionAttempt, EventId};
 use faultline_protocol::detail::Detail;
@@ -46,6 +47,9 @@ const OTHER_EVENTS: usize = 500;
 /// but a browser has only 32 bits of it.
 const RECORDS_RESERVED_MAX: usize = if usize::BITS < 64 { 50_000 } else { 10_000_000 };
 
+/// Receives the time of each observation, on the run's own thread.
+pub type TimeListener = Arc<dyn Fn(Time) + Send + Sync>;
+
 /// Shared between the supervisor, the workloads and the product's observers.
 #[derive(Clone)]
 pub struct Recorder {
@@ -79,6 +83,8 @@ pub struct Prelude {
 #[derive(Default)]
 pub struct RunState {
     pub history: History,
+    /// What callers have seen. Only a calm run keeps it.
+    pub(crate) seen: Option<Vec<Seen>>,
     pub trace: Trace,
     pub retention: Retention,
     pub(crate) frames: Option<faultline_world::sim::Frames>,
@@ -86,6 +92,7 @@ pub struct RunState {
     pub(crate) log_files: Vec<(Time, LogFiles)>,
     /// Receives the simulated seconds, for a progress bar.
     pub progress: Option<Arc<AtomicU64>>,
+    pub(crate) on_observation: Option<TimeListener>,
     pub cluster: ClusterState,
     /// It lacks the last entry of the history, which a client may still be filling in.
     pub timeline: Timeline,
@@ -242,6 +249,9 @@ impl Recorder {
             }
 
             let mut state = recorder.state();
+            if let Some(listener) = &state.on_observation {
+                listener(at);
+            }
             if let Some(progress) = &state.progress {
                 progress.store(at.as_millis() / 1_000, Ordering::Relaxed);
             }
@@ -337,6 +347,16 @@ impl RunState {
         self.push_because(at, machine.into(), what, None);
     }
 
+    /// Notes a result where its caller gets it, if the run is calm.
+    #[inline]
+    pub(crate) fn see(&mut self, at: Time, client: Name, sight: impl FnOnce() -> Sight) {
+        if let Some(seen) = &mut self.seen
+            && self.probe.is_none()
+        {
+            seen.push(Seen { at, client, sight: sight() });
+        }
+    }
+
     /// The next event, as the cause of a later one.
     pub(crate) fn next_event(&self) -> Because {
         Because::Event(self.trace.count() as u32)
@@ -368,6 +388,12 @@ impl RunState {
         what: TraceKind,
         because: Option<Because>,
     ) {
+        if self.seen.is_some()
+            && let Some(sight) = Sight::of(&what)
+        {
+            self.see(at, machine, || sight);
+        }
+
         let id = EventId(self.trace.count());
         let event = TraceEvent { at, machine, what, because };
         if is_logging() {

@@ -29,6 +29,7 @@ pub(super) fn initial_state(variant: &Variant, options: &RunOptions) -> RunState
         RunState::new(ClusterState::new(variant), Timeline::new(variant), records_of(variant));
     state.keys_stay = variant.keys_stay();
     state.progress = options.progress.clone();
+    state.on_observation = options.on_observation.clone();
     state.prelude = options.prelude.clone();
     state.cluster.is_real = options.real_servers.is_some();
 
@@ -101,6 +102,7 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
         events: state.trace.count() as u64,
         groups,
         history: state.history,
+        seen: state.seen,
         contents: state.contents.unwrap_or_default(),
         results: Vec::new(),
         trace: Arc::new(state.trace),
