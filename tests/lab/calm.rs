@@ -61,7 +61,10 @@ proptest! {
 fn a_file_that_is_no_longer_calm_says_so_and_is_not_checked() {
     let edits: [fn(&mut Scenario); 3] = [
         |file| file.variants[0].cluster.config.min_insync_replicas = 1,
-        |file| file.duration = Some(Duration::from_secs(1)),
+        |file| {
+            let steps = calm::steps(&file.variants[0], None).expect("it is calm");
+            file.duration = steps.last().map(|last| last.settled - Duration::from_millis(1));
+        },
         |file| {
             for fault in &mut file.variants[0].faults {
                 fault.when = When::At(Duration::from_secs(1));
