@@ -46,7 +46,7 @@ const ALTERABLE: &str = "segment.bytes segment.ms index.interval.bytes compressi
 /// The reference model reads these keys of a topic once.
 const FREE_FOR_TOPICS: &str = "cleanup.policy retention.ms delete.retention.ms";
 const FREE_FOR_CLIENTS: &str = "client.id group.id group.instance.id client.rack \
-    compression.type batch.size linger.ms max.in.flight.requests.per.connection \
+    compression.type batch.size linger.ms \
     transactional.id transaction.timeout.ms metadata.max.age.ms group.protocol \
     group.remote.assignor partition.assignment.strategy auto.commit.interval.ms isolation.level \
     max.poll.records max.partition.fetch.bytes auto.offset.reset share.acknowledgement.mode \
@@ -121,6 +121,11 @@ pub fn required_of_client(workload: &Workload, variant: &Variant) -> Required {
     if workload.sharing().is_some_and(Sharing::is_record_limit) {
         // It asks one broker after another, and waits at each that has no records.
         required.push(("fetch.max.wait.ms", "100"));
+    }
+    if workload.load().is_some() {
+        // A leader accepts any first sequence number. If a later batch overtakes a new producer's
+        // first one, the leader rejects that one until it expires.
+        required.push(("max.in.flight.requests.per.connection", "1"));
     }
     if matches!(workload.role, Role::Consumer { .. }) {
         required.push(("auto.offset.reset", "earliest"));

@@ -7,11 +7,8 @@ pub const SHARE_GROUP: &str = "jobs";
 /// Each step sends records for about this long, and its change comes in the middle of them.
 pub const BURST_MS: u64 = 800;
 
-const OF_PRODUCERS: [(&str, &[&str]); 3] = [
-    ("compression.type", &["none", "lz4", "snappy"]),
-    ("linger.ms", &["0", "100", "200", "200"]),
-    ("max.in.flight.requests.per.connection", &["1", "2", "5"]),
-];
+const OF_PRODUCERS: [(&str, &[&str]); 2] =
+    [("compression.type", &["none", "lz4", "snappy"]), ("linger.ms", &["0", "100", "200", "200"])];
 
 /// What the members of a group have in common.
 pub struct Group {
