@@ -58,6 +58,8 @@ prop_compose! {
             1 => (500..pace.seconds() * 800).prop_map(Some),
         ],
         has_short_delivery_timeout in prop::bool::weighted(0.3),
+
+        // These are settings of the brokers.
         version in prop_oneof![2 => Just(2_i16), 1 => Just(0)],
         log_partitions in 1..=3,
         verifies in prop::bool::weighted(0.8),
