@@ -211,13 +211,18 @@ impl Judge<'_> {
         let offset = copies.last()?.offset;
 
         for (member, _) in self.state.settings.members(group) {
-            let moves =
-                self.state.ledger.search(period.end, Order, Subject::Position(input, member));
-            // A member seeks back after each abort, which must repeat nothing.
-            let moved = moves
-                .since(period.start)
-                .covering(offset)
-                .find_by(|moved| moved.allowance().cause() != Cause::Sought);
+            let position = Subject::Position(input, member);
+            let resets = self.state.ledger.search(period.end, NoDuplicates, position);
+            if let Some(reset) = resets.since(period.start).covering(offset).find() {
+                return Some(reset);
+            }
+
+            let moves = self.state.ledger.search(period.end, Order, position);
+            // A member seeks back after each abort, which must repeat nothing. Nor must the
+            // records that a reset has passed.
+            let moved = moves.since(period.start).covering(offset).find_by(|moved| {
+                !matches!(moved.allowance().cause(), Cause::Sought | Cause::OffsetsReset)
+            });
             if moved.is_some() {
                 Mark::InputReadAgain.hit();
                 return moved;

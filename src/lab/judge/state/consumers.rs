@@ -346,9 +346,12 @@ impl ClusterState {
         self.groups.sought_back(&group, &partition, to);
         let from = self.groups.committed_offset(&group, &partition).unwrap_or(Offset::ZERO).min(to);
         for (member, _) in self.settings.members(group) {
+            let position = Subject::Position(partition, member);
+            self.ledger.note(self.now, Order, position, Cause::OffsetsReset).over(from..to);
+            // The group reads these records again, and writes their outputs again.
             self.ledger
-                .note(self.now, Order, Subject::Position(partition, member), Cause::OffsetsReset)
-                .over(from..to);
+                .note(self.now, NoDuplicates, position, Cause::OffsetsReset)
+                .over(to..UNBOUNDED);
         }
     }
 

@@ -100,8 +100,6 @@ impl Machine {
             FailMember => !self.members.is_empty(),
             Seek => self.members.iter().any(|member| member.can_seek),
             RejectRecords => self.members.iter().any(|member| member.can_reject),
-            // The outputs of records that are read again would count as duplicates.
-            ResetOffsets if setup.has_output => false,
             ResetOffsets => setup.has_group && self.members.iter().all(|member| member.can_end),
             CreatePartitions => self.partitions < 4,
             RecreateTopic => setup.recreates,
