@@ -54,8 +54,8 @@ pub fn schedules(scenario: &Scenario, profile: Profile) -> BoxedStrategy<Scenari
 }
 
 /// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has
-/// one variant, and expects nothing, so only a bug fails it. They
-/// shrink as those of [`schedules`] do.
+/// one variant, and expects nothing, so only a bug fails it. They shrink as those of
+/// [`schedules`] do.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     shrinking(generate::scenarios(profile.of_fuzzer()))
 }

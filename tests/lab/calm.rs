@@ -13,7 +13,8 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, When, calm, render};
 use faultline_testkit::sweep;
 use faultline_trace::history::{EventType, Function, History, MicroOp, Value};
-use faultline_trace::{MemberEvent, OperationError, TraceKind};
+use faultline_trace::outcome::FINAL_READER;
+use faultline_trace::{MemberEvent, OperationError, TraceKind, TransactionCall};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use strum::VariantArray as _;
@@ -51,9 +52,12 @@ proptest! {
         let mut kept = kept.into_iter();
         drawn.variants[0].faults.retain(|_| kept.next().unwrap_or(true));
         drawn.variants[0].workloads.retain(|_| kept.next().unwrap_or(true));
-        if let Some(smaller) = reparsed(&drawn) {
-            prop_assert_eq!(broken_promise(&run(&smaller)), None, "{}", render(&smaller, &[]));
-        }
+        let smaller = reparsed(&drawn).ok_or_else(|| TestCaseError::reject("it is invalid"))?;
+        prop_assume!(calm::steps(&smaller.variants[0], smaller.duration).is_ok());
+
+        let outcome = run(&smaller);
+        prop_assert!(outcome.seen.is_some(), "{}", render(&smaller, &[]));
+        prop_assert_eq!(broken_promise(&outcome), None, "{}", render(&smaller, &[]));
     }
 }
 
@@ -118,6 +122,112 @@ fn every_promise_is_seen_broken() {
     panic!("the model never missed {unseen:?}");
 }
 
+/// A change to what callers have seen, and a part of the message that must report it.
+struct Forgery {
+    message: &'static str,
+    apply: fn(&mut Vec<Seen>, &mut History),
+}
+
+const FORGERIES: [Forgery; 9] = [
+    Forgery {
+        message: "got no metadata",
+        apply: |seen, _| seen.retain(|own| !matches!(own.sight, Sight::Partitions(_))),
+    },
+    Forgery {
+        message: "got no settings",
+        apply: |seen, _| seen.retain(|own| !matches!(own.sight, Sight::Config { .. })),
+    },
+    Forgery {
+        message: "got no offsets",
+        apply: |seen, _| seen.retain(|own| !matches!(own.sight, Sight::Offsets { .. })),
+    },
+    Forgery {
+        message: FINAL_READER,
+        apply: |seen, _| seen.retain(|own| own.client.as_str() != FINAL_READER),
+    },
+    Forgery { message: "had taken its id", apply: |seen, _| start_successor(seen) },
+    Forgery { message: "after a write", apply: write_long_ago },
+    Forgery { message: "in one transaction", apply: |_, history| reverse_transactions(history) },
+    Forgery { message: "instead of", apply: |seen, _| move_internal_replicas(seen) },
+    Forgery { message: "ended with", apply: |_, history| fail_last_transaction(history) },
+];
+
+#[test]
+fn missing_or_forged_evidence_is_reported() {
+    let mut unseen = Vec::from(FORGERIES);
+    for seed in 1..=30 {
+        let drawn = scenario(Profile::Calm, seed);
+        let variant = &drawn.variants[0];
+        let steps = &calm::steps(variant, None).expect("it is calm");
+        let outcome = run(&drawn);
+        assert_eq!(broken_promise(&outcome), None, "seed {seed}");
+
+        unseen.retain(|forgery| {
+            let seen = &mut outcome.seen.clone().expect("it was compared");
+            let history = &mut outcome.history.clone();
+            (forgery.apply)(seen, history);
+            let run = CalmRun { variant, steps, origin: outcome.started_at, history, seen };
+            !run.check().is_err_and(|found| found.breach.to_string().contains(forgery.message))
+        });
+        if unseen.is_empty() {
+            return;
+        }
+    }
+    panic!("never reported: {:?}", Vec::from_iter(unseen.iter().map(|own| own.message)));
+}
+
+fn is_call(seen: &Seen, wanted: TransactionCall) -> bool {
+    matches!(seen.sight, Sight::Event(TraceKind::Transaction { call, .. }) if call == wanted)
+}
+
+/// The last producer begins a transaction just before the first commit of the run.
+fn start_successor(seen: &mut Vec<Seen>) {
+    let Some(commit) = seen.iter().position(|own| is_call(own, TransactionCall::Commit)) else {
+        return;
+    };
+    let last = seen.iter().rfind(|own| is_call(own, TransactionCall::Begin)).expect("one began");
+    let begin = Seen { at: seen[commit].at, ..last.clone() };
+    let start = Seen { sight: Sight::Event(TraceKind::Process { process: i64::MAX }), ..begin };
+    seen.splice(commit..commit, [start, begin]);
+}
+
+/// All transactions have written their records at the start of the run.
+fn write_long_ago(seen: &mut Vec<Seen>, history: &mut History) {
+    *history = falsified_history(Promise::Fencing, history);
+    seen.retain(|own| !is_call(own, TransactionCall::Begin));
+
+    let start = seen[0].at;
+    for written in seen.iter_mut().filter(|own| matches!(own.sight, Sight::Written)) {
+        written.at = start;
+    }
+    seen.sort_by_key(|own| own.at);
+}
+
+fn reverse_transactions(history: &mut History) {
+    for index in 0..history.len() {
+        if let Some(Value::Ops(ops)) = &mut history.edit(index).value {
+            ops.reverse();
+        }
+    }
+}
+
+fn fail_last_transaction(history: &mut History) {
+    let last = history.iter().rfind(|own| own.f == Function::Txn && own.kind == EventType::Ok);
+    if let Some(index) = last.map(|own| own.index as usize) {
+        history.edit(index).error = Some(OperationError::TIMEOUT);
+    }
+}
+
+fn move_internal_replicas(seen: &mut [Seen]) {
+    for own in seen {
+        let Sight::Partitions(listed) = &mut own.sight else { continue };
+        if let Some(view) = listed.iter_mut().find(|view| view.id.is_of("__consumer_offsets")) {
+            view.replicas.reverse();
+            return;
+        }
+    }
+}
+
 /// What a caller would have seen in place of `seen`, if the cluster did not keep a promise.
 fn falsified(promise: Promise, mut seen: Seen) -> Vec<Seen> {
     use MemberEvent::{Owns, Placed, Received};
@@ -172,7 +282,11 @@ fn falsified_history(promise: Promise, original: &History) -> History {
             (Promise::OneOffset, EventType::Ok) if index > original.len() / 2 => *offset = Some(0),
             (Promise::Fencing, EventType::Invoke) if event.f == Function::Txn => event.time = 0,
             (Promise::ExactlyOnce, EventType::Ok) if key.starts_with("invoices") => {
-                ops.push(ops[0].clone());
+                let mut copy = ops[0].clone();
+                if let MicroOp::Send { offset, .. } = &mut copy {
+                    *offset = None;
+                }
+                ops.push(copy);
             }
             _ => {}
         }

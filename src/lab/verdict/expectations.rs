@@ -131,7 +131,7 @@ impl fmt::Display for Obstacle {
                 "keys may move here, because the producers share no hash or the partitions change \
                  (`out-of-order` shows the harm to a group)"
             }
-            Obstacle::NotCalm => "the scenario is not calm",
+            Obstacle::NotCalm => "the scenario is not calm, or its run did not reach its end",
             Obstacle::ClientHangs => "a client hangs, so the run did not reach its end",
             Obstacle::NotMeasured => "nothing in this run shows it",
         })

@@ -24,8 +24,10 @@ pub struct Group<'a> {
     reads_committed: bool,
     /// The last time at which it was still catching up.
     busy_at: Time,
-    /// A reset or a start at the end has moved it, so its outputs need not match its inputs.
+    /// It has started at the end of a partition, so some inputs may have no output.
     has_jumped: bool,
+    /// An administrator has moved it, so an input may have any number of outputs.
+    was_reset: bool,
 }
 
 struct Member<'a> {
@@ -81,6 +83,7 @@ impl<'a> Group<'a> {
             reads_committed: false,
             busy_at: Time::ZERO,
             has_jumped: false,
+            was_reset: false,
         }
     }
 
@@ -429,7 +432,7 @@ impl<'a> Group<'a> {
         let progress =
             Progress { next: offset, confirmed, furthest: offset, ..Progress::default() };
         self.partitions.insert(partition, progress);
-        self.has_jumped = true;
+        self.was_reset = true;
         Ok(())
     }
 
@@ -487,7 +490,7 @@ impl<'a> Group<'a> {
 
     /// If all members commit in transactions, each record below the offsets has one output.
     pub fn check_outputs(&self, now: Now<'_>) -> Kept {
-        if self.has_jumped || self.members.values().any(|member| member.plan.output.is_none()) {
+        if self.was_reset || self.members.values().any(|member| member.plan.output.is_none()) {
             return Ok(());
         }
 
@@ -499,7 +502,8 @@ impl<'a> Group<'a> {
             {
                 let own = outputs.iter().filter(|output| output.value == input.value);
                 let count = own.filter(|output| output.fate == Fate::Committed).count();
-                ensure!(count == 1, ExactlyOnce, partition, "offset {offset} has {count} outputs");
+                let is_right = count == 1 || (count == 0 && self.has_jumped);
+                ensure!(is_right, ExactlyOnce, partition, "offset {offset} has {count} outputs");
             }
         }
         Ok(())

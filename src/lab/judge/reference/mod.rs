@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_protocol::TopicPartition;
-use faultline_scenario::calm::Step;
+use faultline_scenario::calm::{Change, Step};
 use faultline_scenario::{AdminAction, Role, Variant, Workload};
 use faultline_trace::history::History;
 use faultline_trace::outcome::FINAL_READER;
@@ -53,11 +53,25 @@ use self::groups::Group;
 use self::logs::{Logs, Reader};
 pub use self::seen::{PartitionView, Seen, Sight};
 use self::shares::ShareGroup;
-use self::topics::Topics;
+use self::topics::{Topics, first_partition};
 use crate::breach::Breach;
 
 /// In a settled cluster, a call ends and a record reaches its readers within this time.
 const PROMPTLY: Duration = Duration::from_millis(1_500);
+
+/// Whether a change leaves all members, leaders and partitions as they are.
+fn is_quiet(change: &Change) -> bool {
+    use AdminAction::{AlterConfig, DeleteRecords, MoveReplica, ResetOffsets, Upgrade};
+    let Change::Request(request) = change else { return *change == Change::Work };
+    matches!(
+        request,
+        AlterConfig { .. }
+            | DeleteRecords { .. }
+            | MoveReplica { .. }
+            | ResetOffsets { .. }
+            | Upgrade(_)
+    )
+}
 
 /// What a caller may rely on. It prints as a sentence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, thiserror::Error)]
@@ -263,12 +277,49 @@ impl<'a> Model<'a> {
                 self.groups.values().try_for_each(|group| group.check_outputs(now))
             }
             Sight::Event(TraceKind::Phase(Phase::Done)) => {
-                self.readers.get(FINAL_READER).map_or(Ok(()), |reader| reader.check_complete(now))
+                let idle =
+                    Reader::new(now, Name::of(FINAL_READER), true, self.topics.all_partitions());
+                self.readers.get(FINAL_READER).unwrap_or(&idle).check_complete(now)?;
+                self.check_last_inspection()
             }
+            Sight::Written => Ok(()),
             Sight::Event(_) | Sight::Polled { .. } | Sight::Acknowledged { .. } => {
                 self.apply_to_client(step, seen)
             }
         }
+    }
+
+    /// No step disturbs the last inspection, so each of its requests must succeed.
+    fn check_last_inspection(&self) -> Kept {
+        let run = self.run;
+        let settled = run.origin + run.steps.last().expect("a calm run has steps").settled;
+        let mut has_metadata = false;
+        let mut described = Vec::new();
+        let mut listed = Vec::new();
+        for seen in run.seen.iter().filter(|seen| settled <= seen.at) {
+            match &seen.sight {
+                Sight::Partitions(_) => has_metadata = true,
+                Sight::Config { topic, .. } => described.push(topic),
+                Sight::Offsets { group, .. } => listed.push(group),
+                _ => {}
+            }
+        }
+
+        let Some(&subject) = self.topics.all_partitions().first() else { return Ok(()) };
+        ensure!(has_metadata, CallsSucceed, subject, "an administrator got no metadata");
+        for group in self.groups.keys().chain(self.shares.keys()) {
+            let is_listed = listed.contains(&group);
+            ensure!(is_listed, CallsSucceed, subject, "an administrator got no offsets of {group}");
+        }
+        for topic in &run.variant.topics {
+            ensure!(
+                described.contains(&&topic.name) || self.topics.partitions(&topic.name).is_empty(),
+                CallsSucceed,
+                first_partition(&topic.name),
+                "an administrator got no settings of its topic"
+            );
+        }
+        Ok(())
     }
 
     fn apply_to_client(&mut self, step: &Step, Seen { at, client, sight }: &Seen) -> Kept {

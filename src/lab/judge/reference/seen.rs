@@ -25,6 +25,8 @@ pub enum Sight {
         offset: i64,
         value: Option<u64>,
     },
+    /// A send of the open transaction was acknowledged.
+    Written,
     /// A share consumer has got the result of an acknowledgement.
     Acknowledged {
         partition: Name,
@@ -68,6 +70,7 @@ impl Sight {
             TraceKind::Member(_)
             | TraceKind::Send(SendEvent::AwaitsPartition { .. })
             | TraceKind::Process { .. }
+            | TraceKind::Transaction { .. }
             | TraceKind::Failed { .. }
             | TraceKind::Processed { .. }
             | TraceKind::Committed { .. }

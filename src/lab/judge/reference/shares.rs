@@ -12,7 +12,7 @@ use faultline_world::name::Name;
 
 use super::logs::View;
 use super::topics::first_partition;
-use super::{CalmRun, Kept, Now, PROMPTLY, Sight};
+use super::{CalmRun, Kept, Now, PROMPTLY, Sight, is_quiet};
 
 /// A failure may use up so many deliveries of a record, without any member seeing them.
 const UNSEEN_DELIVERIES: u32 = 2;
@@ -232,9 +232,8 @@ impl<'a> ShareGroup<'a> {
     /// The first record below `end` that the group must still get.
     fn first_unfinished(&self, log: View<'_>, end: i64) -> Option<i64> {
         let may_be_last = |delivery: &Delivery| {
-            let is_quiet =
-                self.run.step(delivery.at).changes.iter().all(|own| *own == Change::Work);
-            let unseen = if is_quiet { 0 } else { UNSEEN_DELIVERIES };
+            let changes = &self.run.step(delivery.at).changes;
+            let unseen = if changes.iter().all(is_quiet) { 0 } else { UNSEEN_DELIVERIES };
             delivery.decision == Some(Decision::Finish)
                 || delivery.count + unseen >= self.delivery_limit
         };

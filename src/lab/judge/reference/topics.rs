@@ -11,7 +11,12 @@ use itertools::Itertools as _;
 
 use super::{Kept, PartitionView};
 
-pub struct Topics(BTreeMap<String, TopicState>);
+pub struct Topics {
+    /// The topics of the scenario.
+    own: BTreeMap<String, TopicState>,
+    /// The brokers of each internal partition that an inspection has shown.
+    internal: BTreeMap<TopicPartition, Vec<i32>>,
+}
 
 struct TopicState {
     /// It counts the topics of this name, from 1.
@@ -34,11 +39,12 @@ impl Topics {
             replicas: vec![None; topic.partitions as usize],
             config: topic.config.clone(),
         };
-        Topics(variant.topics.iter().map(|topic| (topic.name.clone(), state(topic))).collect())
+        let own = variant.topics.iter().map(|topic| (topic.name.clone(), state(topic))).collect();
+        Topics { own, internal: BTreeMap::new() }
     }
 
     fn ids(&self) -> impl Iterator<Item = TopicPartition> {
-        self.0.iter().flat_map(|(name, topic)| {
+        self.own.iter().flat_map(|(name, topic)| {
             let indexes = 0..topic.replicas.len() as i32;
             indexes.map(|index| TopicPartition::new(name, index).of_nth(topic.nth))
         })
@@ -54,7 +60,7 @@ impl Topics {
     }
 
     fn topic(&mut self, name: &str) -> &mut TopicState {
-        self.0.get_mut(name).expect("a scenario names only its own topics")
+        self.own.get_mut(name).expect("a scenario names only its own topics")
     }
 
     pub fn apply(
@@ -86,9 +92,14 @@ impl Topics {
                 state.config = first.config.clone();
             }
             AdminAction::Reassign { of, replicas } => {
+                let brokers = Vec::from_iter(replicas.iter().map(|broker| *broker as i32));
+                for (id, known) in &mut self.internal {
+                    if id.is_of(of) {
+                        known.clone_from(&brokers);
+                    }
+                }
                 for id in Vec::from_iter(self.ids().filter(|id| id.plain().is_of(of))) {
-                    let brokers = replicas.iter().map(|broker| *broker as i32).collect();
-                    self.topic(&id.topic).replicas[id.partition as usize] = Some(brokers);
+                    self.topic(&id.topic).replicas[id.partition as usize] = Some(brokers.clone());
                 }
             }
             AdminAction::AlterConfig { topic: Some(topic), config } => {
@@ -113,7 +124,9 @@ impl Topics {
             | AdminAction::AlterConfig { topic: Some(topic), .. } => {
                 self.partitions(topic).is_empty()
             }
-            _ => request.partitions_of().is_some_and(|of| self.partitions(of).is_empty()),
+            _ => request.partitions_of().is_some_and(|of| {
+                self.partitions(of).is_empty() && !self.internal.keys().any(|id| id.is_of(of))
+            }),
         }
     }
 
@@ -137,10 +150,12 @@ impl Topics {
                 ensure!(!id.is_of(of) || *leader == replicas[0], TopicsStay, id.name, "{has}");
             }
             if is_internal(&id.name) {
+                let expected = self.internal.entry(*id).or_insert_with(|| replicas.clone());
+                ensure!(expected == replicas, TopicsStay, id.name, "{has} instead of {expected:?}");
                 continue;
             }
 
-            let topic = self.0.get_mut(id.topic.as_str());
+            let topic = self.own.get_mut(id.topic.as_str());
             let Some(known) = topic.and_then(|own| own.replicas.get_mut(id.partition as usize))
             else {
                 broken!(TopicsStay, id.name, "the metadata has it, although it should not exist");
@@ -153,7 +168,7 @@ impl Topics {
 
     /// `values` are the settings that the topic itself has.
     pub fn check_config(&self, topic: &str, values: &BTreeMap<String, String>) -> Kept {
-        let expected = &self.0[topic].config;
+        let expected = &self.own[topic].config;
         ensure!(
             values == expected,
             TopicsStay,

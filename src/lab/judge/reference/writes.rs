@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_scenario::Workload;
-use faultline_scenario::calm::{Change, Step};
+use faultline_scenario::calm::Step;
 use faultline_trace::history::{EventType, Function, SentRecord};
-use faultline_trace::{OperationError, SendEvent, TraceKind};
+use faultline_trace::{OperationError, SendEvent, TraceKind, TransactionCall};
 use faultline_world::Time;
 
-use super::{CalmRun, Kept, PROMPTLY, Sight};
+use super::{CalmRun, Kept, PROMPTLY, Seen, Sight, is_quiet};
+
+/// A coordinator looks for expired transactions every 500 ms, and must then store the abort.
+const ABORT_DELAY: Duration = Duration::from_millis(800);
 
 /// One send without a transaction, or one transaction, with its result.
 pub struct Write<'a> {
@@ -66,6 +69,15 @@ pub fn of(run: CalmRun<'_>) -> Vec<Write<'_>> {
     writes
 }
 
+fn is_start(seen: &Seen) -> bool {
+    matches!(seen.sight, Sight::Event(TraceKind::Process { .. }))
+}
+
+fn call_of(seen: &Seen) -> Option<TransactionCall> {
+    let Sight::Event(TraceKind::Transaction { call, .. }) = seen.sight else { return None };
+    Some(call)
+}
+
 impl Write<'_> {
     /// The time from which it holds up no reader. The coordinator ends an abandoned transaction.
     pub fn decided(&self) -> Time {
@@ -85,6 +97,7 @@ impl Write<'_> {
         }
 
         self.check_offsets(earlier)?;
+        self.check_commit_call(run)?;
         self.check_fencing(run, earlier)
     }
 
@@ -104,20 +117,110 @@ impl Write<'_> {
 
         let mut changes = self.steps(run).iter().flat_map(|step| &step.changes);
         let may_rebalance =
-            self.client.membership().is_some() && changes.any(|change| *change != Change::Work);
+            self.client.membership().is_some() && changes.any(|change| !is_quiet(change));
         let has_rival = run.variant.workloads.iter().any(|other| {
             other.name != self.client.name
                 && other.transactional_id().as_ref() == Some(&id)
                 && self.client.start.min(self.steps(run)[0].begins) <= other.start
                 && run.origin + other.start <= self.ended
+                && !self.succeeds(run, other)
         });
-        self.ended.since(self.began) >= timeout || has_rival || may_rebalance
+        self.may_time_out(run, timeout) || has_rival || may_rebalance
+    }
+
+    /// What all callers saw while it ran.
+    fn meanwhile<'a>(&self, run: CalmRun<'a>) -> &'a [Seen] {
+        let first = run.seen.partition_point(|seen| seen.at < self.began);
+        let end = run.seen.partition_point(|seen| seen.at <= self.ended);
+        &run.seen[first..end]
+    }
+
+    fn is_own(&self, seen: &Seen) -> bool {
+        seen.client.as_str() == self.client.name
+    }
+
+    /// Whether the other producer had its epoch before this one started, and has not restarted.
+    fn succeeds(&self, run: CalmRun<'_>, other: &Workload) -> bool {
+        let started = run.origin + self.client.start;
+        let mut was_ready = false;
+        for seen in run.seen.iter().filter(|seen| seen.client.as_str() == other.name) {
+            if is_start(seen) && seen.at <= self.ended {
+                was_ready = false;
+            } else if call_of(seen) == Some(TransactionCall::Begin) && seen.at < started {
+                was_ready = true;
+            }
+        }
+        was_ready
+    }
+
+    /// Only a failure or a slow application may use up the time of a transaction.
+    fn may_time_out(&self, run: CalmRun<'_>, timeout: Duration) -> bool {
+        if self.ended.since(self.began) < timeout {
+            return false;
+        }
+        if self.steps(run).iter().any(|step| step.has_outage() || step.fails(&self.client.name)) {
+            return true;
+        }
+
+        let rate = self.client.load().and_then(|load| load.rate);
+        let sending = rate.map_or(Duration::ZERO, |rate| rate.due(self.records.len() as _));
+        sending + PROMPTLY >= timeout
+    }
+
+    /// A commit fails if it is called after the timeout, or after a successor has got its epoch.
+    fn check_commit_call(&self, run: CalmRun<'_>) -> Kept {
+        let Some(timeout) = self.client.transaction_timeout() else { return Ok(()) };
+        let name = &self.client.name;
+        let partition = self.records[0].key;
+        let meanwhile = self.meanwhile(run);
+        let is_call =
+            |seen: &Seen| self.is_own(seen) && call_of(seen) == Some(TransactionCall::Commit);
+        let Some(call) = meanwhile.iter().position(is_call) else { return Ok(()) };
+
+        let id = self.client.transactional_id();
+        let has_outage = self.steps(run).iter().any(Step::has_outage);
+        let mut successors = Vec::new();
+        for seen in &meanwhile[..call] {
+            if self.is_own(seen) {
+                let open = meanwhile[call].at.since(seen.at);
+                let is_late = matches!(seen.sight, Sight::Written) && open > timeout + ABORT_DELAY;
+                ensure!(
+                    !is_late || has_outage,
+                    Fencing,
+                    partition,
+                    "{name} committed {open:.1?} after a write"
+                );
+            } else if is_start(seen) {
+                if run.client(&seen.client).is_some_and(|other| other.transactional_id() == id) {
+                    successors.push(seen.client);
+                }
+            } else if call_of(seen) == Some(TransactionCall::Begin) {
+                let other = seen.client;
+                ensure!(
+                    !successors.contains(&other),
+                    Fencing,
+                    partition,
+                    "{name} committed after {other} had taken its id"
+                );
+            }
+        }
+        Ok(())
     }
 
     fn check_offsets(&self, earlier: &[Write<'_>]) -> Kept {
         let name = &self.client.name;
+        let mut last_offsets = BTreeMap::new();
         for record in &self.records {
             let Some(offset) = record.offset else { continue };
+            if let Some(last) = last_offsets.insert(record.key, offset) {
+                ensure!(
+                    last < offset,
+                    OneOffset,
+                    record.key,
+                    "{name} got offset {offset} after {last} in one transaction"
+                );
+            }
+
             for write in earlier {
                 let neighbours = write.records.iter().filter(|other| other.key == record.key);
                 let is_before = write.ended < self.began

@@ -82,6 +82,8 @@ pub struct RunState {
     pub history: History,
     /// What callers have seen. Only a calm run keeps it.
     pub(crate) seen: Option<Vec<Seen>>,
+    /// The same, once the reference model has checked it.
+    pub(crate) compared: Option<Vec<Seen>>,
     pub trace: Trace,
     pub retention: Retention,
     pub(crate) frames: Option<faultline_world::sim::Frames>,

@@ -52,6 +52,7 @@ impl Supervisor {
         if let Err(difference) = run.check() {
             state.cluster.note_difference(*difference);
         }
+        state.compared = state.seen.take();
     }
 }
 
@@ -77,6 +78,7 @@ impl Inspector {
                     let starts = listed.iter().filter_map(|own| Some((own.partition, own.start?)));
                     self.see_offsets(id, starts.collect());
                 }
+                // The model notices if the last inspection lacks a response.
                 Ok(_) | Err(_) => {}
             }
         }

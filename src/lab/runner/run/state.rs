@@ -101,7 +101,7 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
         events: state.trace.count() as u64,
         groups,
         history: state.history,
-        seen: state.seen,
+        seen: state.compared,
         contents: state.contents.unwrap_or_default(),
         results: Vec::new(),
         trace: Arc::new(state.trace),

@@ -8,6 +8,7 @@ use faultline_client::{
     ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState,
 };
 use faultline_config::ProducerConfig;
+use faultline_judge::reference::Sight;
 use faultline_protocol::{LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, MicroOp, Records, Value};
 use faultline_trace::{MirrorEvent, OperationError, TraceKind, TransactionCall};
@@ -186,6 +187,7 @@ impl Writer {
         for report in self.producer.take_reports() {
             if let Outcome::Ok { offset } = report.outcome {
                 self.writes[(report.id.0 - self.first.0) as usize].offset = offset;
+                self.recorder.state().see(now, self.name, || Sight::Written);
             }
         }
         self.producer.take_assigned();

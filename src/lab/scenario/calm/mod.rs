@@ -85,7 +85,26 @@ pub fn steps(variant: &Variant, duration: Option<Duration>) -> Result<Vec<Step>,
             return Err(NotCalm(format!("`duration` ends before this has settled: {step}")));
         }
     }
+
+    if steps.is_empty() {
+        return Err(NotCalm("it has no clients and no faults".to_owned()));
+    }
+    if may_forget_deletion(variant) {
+        return Err(NotCalm("it deletes records, and crashes several brokers".to_owned()));
+    }
     Ok(steps)
+}
+
+/// Kafka may forget a deletion of records if all replicas crash (KAFKA-4586).
+fn may_forget_deletion(variant: &Variant) -> bool {
+    let deletes =
+        |fault: &Fault| matches!(fault.action, Action::Admin(AdminAction::DeleteRecords { .. }));
+    let crashes_brokers = |fault: &Fault| {
+        matches!(fault.action, Action::Process(ProcessAction::Crash))
+            && failure(fault, variant) == Some(Change::Restart)
+            && fault.text.1 != "controllers"
+    };
+    variant.faults.iter().any(deletes) && variant.faults.iter().any(crashes_brokers)
 }
 
 fn divide(variant: &Variant) -> Result<Vec<Step>, NotCalm> {

@@ -52,8 +52,10 @@ const FREE_FOR_CLIENTS: &str = "client.id group.id group.instance.id client.rack
     max.poll.records max.partition.fetch.bytes auto.offset.reset share.acknowledgement.mode \
     share.acquire.mode share.isolation.level share.delivery.count.limit";
 
-const OF_REPLICATION: [(&str, &str); 8] = [
+const OF_REPLICATION: [(&str, &str); 9] = [
     ("min.insync.replicas", "2"),
+    // An automatic election would move leaders outside any step.
+    ("auto.leader.rebalance.enable", "false"),
     ("broker.session.timeout.ms", "2000"),
     ("broker.heartbeat.interval.ms", "600"),
     ("controller.socket.timeout.ms", "2000"),
@@ -124,7 +126,7 @@ pub fn required_of_client(workload: &Workload, variant: &Variant) -> Required {
     }
     if workload.load().is_some() {
         // A leader accepts any first sequence number. If a later batch overtakes a new producer's
-        // first one, the leader rejects that one until it expires.
+        // first one, the leader rejects that one until it expires (KAFKA-15591).
         required.push(("max.in.flight.requests.per.connection", "1"));
     }
     if matches!(workload.role, Role::Consumer { .. }) {
