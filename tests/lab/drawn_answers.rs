@@ -167,6 +167,49 @@ fn a_lag_has_the_why_of_a_pause_only_if_it_grew_in_that_pause() {
 }
 
 #[test]
+fn a_pause_explains_the_lag_in_every_partition_and_topic_of_its_group() {
+    for mut case in cases(6, 60) {
+        let partitions = case.draw(3..7);
+        let resumed = case.draw(30..40);
+        let burst = case.draw(100..200);
+        let sent_at = case.draw(12..25);
+        let busy = case.alternate(&["t", "u"]);
+        let figure = case.alternate(&["lag", "lag", "committed-lag"]);
+
+        // One of a few early records waits longest, but a later burst on one key makes the lag.
+        case.topic("t", partitions);
+        case.topic("u", partitions);
+        case.producer("t", 10).with("rate = 1\nkeys = 100");
+        case.producer(busy, burst).with("keys = 1").start(sent_at);
+        case.with("[[workload]]\nkind = 'consume'\ntopic = ['t', 'u']\ngroup = 'g'");
+        case.fault("pause", MEMBER, 5..resumed);
+        let selector = if figure == "lag" { format!("topic={busy}") } else { "*".to_owned() };
+        case.expect(&selector, &format!("{figure} = '< 50'"));
+
+        let played = play(&case.text);
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(played.why() == Some(Mode::ClientPaused));
+    }
+}
+
+#[test]
+fn a_figure_that_only_falls_short_has_no_unknown_mechanism() {
+    for mut case in cases(2, 20) {
+        let records = case.draw(1..20);
+        let expected = records + case.draw(1..100);
+        let figure = case.alternate(&["acked", "sent"]);
+
+        case.topic("t", 1);
+        case.producer("t", records);
+        case.expect("*", &format!("{figure} = {expected}"));
+
+        let played = play(&case.text);
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(!played.answer().contains("is not known"));
+    }
+}
+
+#[test]
 fn the_backlog_of_one_topic_does_not_have_the_why_of_another() {
     for mut case in cases(2, 40) {
         let resumed = case.draw(30..40);
@@ -305,6 +348,7 @@ fn no_mode_follows_from_a_later_one() {
 
         let experiments = played.run.experiments.iter();
         let mut of_first = experiments.filter(|it| it.mode == Some(Mode::TransactionalIdUnknown));
+        played.assert(of_first.clone().next().is_some());
         played.assert(of_first.all(|it| it.follows_from.is_none()));
     }
 }
@@ -364,16 +408,19 @@ fn a_met_expectation_is_named_before_harm_that_it_is_not_about() {
     for mut case in cases(4, 40) {
         let restarted = case.draw(6..15);
         let is_asked = case.alternate(&[false, true]);
-        let other = case.choose(&["lost", "duplicated", "reordered", "failed", "fatal-error"]);
         let outage = if is_asked { ", write-outage = '> 1s'" } else { "" };
+        let selector = case.alternate(&["*", "*", "topic=t", "*"]);
+        let place = if selector == "*" { "" } else { " in topic t" };
+        let of_run = case.choose(&["lost", "duplicated", "reordered", "failed", "fatal-error"]);
+        let other = if selector == "*" { of_run } else { "lost" };
 
         case.topic("t", 1);
         case.producer("t", 10).with("rate = 1");
         case.fault("controlled-shutdown", "broker(1)", 2..restarted);
-        case.expect("*", &format!("{other} = 0{outage}"));
+        case.expect(selector, &format!("{other} = 0{outage}"));
 
         let played = play(&case.text);
-        let met = format!("The expectation {other} = 0 is met. Producers");
+        let met = format!("The expectation {other} = 0{place} is met. Producers");
         played.assert(played.answer().starts_with(if is_asked { "Producers" } else { &met }));
     }
 }

@@ -213,14 +213,15 @@ fn met_expectations(run: &JudgedRun, language: Language) -> Option<String> {
     }
 
     let first = expectations.first()?;
-    let text = format!("{} {}", first.subject(), first.expected.replace("==", "="));
+    let text = format!("{} {}{}", first.metric, first.expected.replace("==", "="), first.place());
     Some(language.say("expectations-met", json!({ "amount": expectations.len(), "text": text })))
 }
 
-/// Whether the answer is about a failed expectation that no listed harm explains.
+/// Whether the answer is about a figure above its limit that no listed harm explains.
 fn fails_for_bare_figure(run: &JudgedRun) -> bool {
+    let is_excess = |harm| matches!(harm, Harm::Beyond(bound) if bound.is_upper);
     run.question.is_some_and(|question| question.has_failed)
-        && run.first_occurrence().is_some_and(|first| matches!(first.harm, Harm::Beyond(_)))
+        && run.first_occurrence().is_some_and(|first| is_excess(first.harm))
 }
 
 /// The mechanism of the first story. In English it begins with the mode, unless the opening line

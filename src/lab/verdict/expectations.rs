@@ -280,7 +280,12 @@ impl ExpectationReport {
 
     /// `lost`, or `lost in topic payments`
     pub fn subject(&self) -> String {
-        let mut text = self.metric.to_owned();
+        format!("{}{}", self.metric, self.place())
+    }
+
+    /// ` in topic payments`, or nothing if the expectation is about the whole run.
+    pub fn place(&self) -> String {
+        let mut text = String::new();
         if let Some(topic) = &self.topic {
             text += &format!(" in topic {topic}");
         }

@@ -153,7 +153,7 @@ fn listed_harm(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Har
 }
 
 /// Whether the late or unprocessed records that an answer would explain are not those of the lag or
-/// delay in question. They are in another topic, or make up less than half of it.
+/// delay in question. In every partition that is asked about, they make up less than half of it.
 fn is_other_backlog(harm: Harm, expectation: &ExpectationReport, consumers: &Consumers) -> bool {
     let figure = match expectation.figure {
         Some(figure @ (Figure::Lag | Figure::CommittedLag | Figure::ProcessingDelay)) => figure,
@@ -166,18 +166,27 @@ fn is_other_backlog(harm: Harm, expectation: &ExpectationReport, consumers: &Con
     };
     let Some(reading) = reading else { return false };
 
-    let topic = topic_of(&reading.partition);
-    if expectation.topic.as_ref().is_some_and(|asked| asked != topic) {
-        return true;
-    }
+    // Whatever delays a group in one partition can delay it in others at the same time.
+    let is_asked = |topic: &str| expectation.topic.as_ref().is_none_or(|asked| asked == topic);
+    let of_group = consumers.partitions.iter().filter(|it| it.group == reading.group);
+    let asked = of_group.filter(|it| is_asked(topic_of(&it.partition)));
+    let explained = asked.map(|other| match (harm, figure) {
+        (Harm::Late, _) if !is_mostly_during(other.longest, reading.longest) => 0,
+        (Harm::Late, Figure::ProcessingDelay) => length_ms(other.longest),
+        (Harm::Late, _) => other.lag_in_longest,
+        (_, Figure::ProcessingDelay) => length_ms(other.first_unprocessed),
+        _ => other.unprocessed,
+    });
+    explained.max().unwrap_or(0) * 2 < expectation.actual
+}
 
-    let explained = match (harm, figure) {
-        (Harm::Late, Figure::ProcessingDelay) => length_ms(reading.longest),
-        (Harm::Late, _) => reading.lag_in_longest,
-        (_, Figure::ProcessingDelay) => length_ms(reading.first_unprocessed),
-        _ => reading.unprocessed,
-    };
-    explained * 2 < expectation.actual
+/// Whether at least half of `wait` passed during `longest`.
+fn is_mostly_during(wait: Option<Wait>, longest: Option<Wait>) -> bool {
+    let Some(wait) = wait else { return false };
+    let Some(longest) = longest else { return false };
+
+    let middle = wait.since + wait.lasted / 2;
+    (longest.since..=longest.since + longest.lasted).contains(&middle)
 }
 
 fn length_ms(wait: Option<Wait>) -> u64 {
