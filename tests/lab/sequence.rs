@@ -122,7 +122,7 @@ fn every_arrow_of_a_shipped_scenario_is_a_message_of_its_run() {
 
 #[test]
 fn every_arrow_of_a_generated_scenario_is_a_message_of_its_run() {
-    let seeds = 1..=sweep(6, 80);
+    let seeds = 1..=sweep(15, 110);
     let arrows: usize = seeds.map(|seed| check(&generate::scenario(Profile::All, seed), 0)).sum();
     assert!(arrows > 10, "{arrows}");
 }

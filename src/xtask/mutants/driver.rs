@@ -4,8 +4,8 @@
 //! JSON: its seed, the mutants that it reached, and its alarm. With a number, the first alarm ends
 //! the program.
 //!
-//! `mutated scenario MUTANT FILE` runs all variants of a scenario. It prints a line of JSON: whether
-//! `[expect]` is met, and the problems of the runs.
+//! `mutated scenario MUTANT FILE` runs all variants of a scenario. It prints a line of JSON:
+//! whether `[expect]` is met, and the problems of the runs.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
