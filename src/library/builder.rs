@@ -205,7 +205,7 @@ impl Builder {
     /// Begins a scenario in which clients run and faults happen for this much simulated time.
     pub fn new(duration: Duration) -> Builder {
         let duration = format_duration(duration);
-        let text = format!("# No bug shows under these faults.\nduration = {duration:?}\n");
+        let text = format!("# A Rust program built this scenario.\nduration = {duration:?}\n");
         Builder { text, has_drawn_faults: false }
     }
 

@@ -9,8 +9,9 @@ use faultline_judge::reference::{CalmRun, Promise, Seen, Sight};
 use faultline_judge::{Rule, RunOutcome, examine};
 use faultline_protocol::Placement;
 use faultline_protocol::defect::{Defect, Defects};
+use faultline_report::{Check, JudgedRun, Language, Obstacle, mechanism};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, When, calm, render};
+use faultline_scenario::{Scenario, When, calm, parse, render};
 use faultline_testkit::sweep;
 use faultline_trace::history::{EventType, Function, History, MicroOp, Value};
 use faultline_trace::outcome::FINAL_READER;
@@ -18,6 +19,8 @@ use faultline_trace::{MemberEvent, OperationError, TraceKind, TransactionCall};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use strum::VariantArray as _;
+
+const SMALL_FILE: &str = include_str!("../fixtures/calm.toml");
 
 fn run(scenario: &Scenario) -> RunOutcome {
     run_one(scenario, 0, scenario.seed, RunOptions::default())
@@ -62,6 +65,30 @@ proptest! {
 }
 
 #[test]
+fn the_small_file_is_calm_and_breaks_no_promise() {
+    let file = parse("calm", "", SMALL_FILE).expect("it is valid");
+    let judged = JudgedRun::of(&file, 0, &run(&file));
+    assert_eq!(judged.conclusion.expectations[0].check, Check::Met, "{:?}", file.notes);
+}
+
+#[test]
+fn one_note_names_all_wrong_settings() {
+    let text = SMALL_FILE.replace("= 2000", "= 2100");
+    let file = parse("calm", "", &text).expect("it is valid");
+    let note = file.notes.iter().find(|note| note.contains("is not calm")).expect("it has one");
+    for part in [
+        "the cluster needs broker.session.timeout.ms=2000, controller.socket.timeout.ms=2000",
+        "producer-1 needs request.timeout.ms=2000",
+        "consumer-1 needs request.timeout.ms=2000",
+    ] {
+        assert!(note.contains(part), "{note}");
+    }
+
+    let judged = JudgedRun::of(&file, 0, &run(&file));
+    assert_eq!(judged.conclusion.expectations[0].check, Check::Unchecked(Obstacle::NotCalm));
+}
+
+#[test]
 fn a_file_that_is_no_longer_calm_says_so_and_is_not_checked() {
     let edits: [fn(&mut Scenario); 3] = [
         |file| file.variants[0].cluster.config.min_insync_replicas = 1,
@@ -93,6 +120,10 @@ fn the_file_of_a_broken_promise_repeats_it() {
         .filter(|drawn| drawn.variants[0].has_transactions())
         .find_map(|drawn| broken_promise(&run(&drawn)).map(|message| (drawn, message)))
         .expect("the model notices the defect");
+
+    let judged = JudgedRun::of(&drawn, 0, &run(&drawn));
+    let why = mechanism(&judged, Language::English).expect("it has a story");
+    assert!(why.contains("and Kafka promises that"), "{why}");
 
     assert!(message.contains("which was aborted. That was in step"), "{message}");
     assert_eq!(broken_promise(&run(&reparsed(&drawn).expect("it is valid"))), Some(message));

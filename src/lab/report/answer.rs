@@ -2,7 +2,7 @@
 //! first one its mechanism, the faults that it needs, and a remedy.
 
 use faultline_explain::Explanation;
-use faultline_judge::RunOutcome;
+use faultline_judge::{Rule, RunOutcome};
 use faultline_protocol::defect::Defect;
 use faultline_scenario::Side;
 use faultline_sequence::{Capture, MissingFrames, Sequence};
@@ -373,7 +373,18 @@ pub fn diagram<'a>(
 
 /// Explains the first harm, without the faults that it needs.
 pub fn mechanism(run: &JudgedRun, language: Language) -> Option<String> {
-    Worded::new(run.first_story()?, language).mechanism(FACTS_COLUMNS_MAX)
+    let story = run.first_story()?;
+    let why = Worded::new(story, language).mechanism(FACTS_COLUMNS_MAX);
+    let Some(promise) = broken_promise(story) else { return why };
+    Some(language.paragraph([promise].into_iter().chain(why)))
+}
+
+/// What a calm run has seen, its step and the promise. The name of the rule says none of these.
+fn broken_promise(story: &Explanation) -> Option<String> {
+    story.statements.iter().find_map(|statement| {
+        let Fact::CheckFailed { check, detail, .. } = &statement.fact else { return None };
+        if check == Rule::BrokenPromise.name() { Some(format!("{detail}.")) } else { None }
+    })
 }
 
 /// A lag of markers harms nobody, so it has no mode that could answer a question about it.

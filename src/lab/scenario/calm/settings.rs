@@ -166,10 +166,9 @@ fn is_among(keys: &str, key: &str) -> bool {
 }
 
 pub(super) fn check(variant: &Variant) -> Result<(), NotCalm> {
+    let mut reasons = Vec::new();
     if !has_plain_cluster(variant) {
-        return Err(NotCalm(
-            "it needs one cluster with healthy links, disks and clocks".to_owned(),
-        ));
+        reasons.push("it needs one cluster with healthy links, disks and clocks".to_owned());
     }
 
     // A required value does no harm after the clients that needed it were removed.
@@ -177,53 +176,66 @@ pub(super) fn check(variant: &Variant) -> Result<(), NotCalm> {
         [&OF_CLASSIC_GROUPS[..], &OF_CONSUMER_GROUPS, &OF_SHARE_GROUPS, &OF_TRANSACTIONS];
     let harmless = harmless.concat();
     let cluster = &variant.cluster;
-    check_keys(
+    reasons.extend(wrong_keys(
         "the cluster",
         [cluster.config.entries(), cluster.defaults().entries()],
         &required_of_brokers(variant),
         |key, value| is_among(FREE_FOR_BROKERS, key) || harmless.contains(&(key, value)),
-    )?;
+    ));
 
     for topic in &variant.topics {
         let name = &topic.name;
         if (topic.replication_factor as usize) < REPLICAS {
-            return Err(NotCalm(format!("topic `{name}` needs {REPLICAS} replicas")));
+            reasons.push(format!("topic `{name}` needs {REPLICAS} replicas"));
         }
         let is_free = |key: &str| may_be_altered(key) || is_among(FREE_FOR_TOPICS, key);
-        if let Some(key) = topic.config.keys().find(|key| !is_free(key)) {
-            return Err(NotCalm(format!("topic `{name}` must not set `{key}`")));
+        for key in topic.config.keys().filter(|key| !is_free(key)) {
+            reasons.push(format!("topic `{name}` must not set `{key}`"));
         }
     }
 
     for workload in &variant.workloads {
         let name = &workload.name;
         if !is_plain_client(workload) {
-            return Err(NotCalm(format!("the reference model does not know what {name} does")));
+            reasons.push(format!("the reference model does not know what {name} does"));
+            continue;
         }
         let required = required_of_client(workload, variant);
-        check_keys(name, workload.entries(None), &required, |key, value| {
+        reasons.extend(wrong_keys(name, workload.entries(None), &required, |key, value| {
             is_among(FREE_FOR_CLIENTS, key) && (key, value) != ("auto.offset.reset", "none")
-        })?;
+        }));
     }
-    Ok(())
+
+    if reasons.is_empty() { Ok(()) } else { Err(NotCalm(reasons.join("; "))) }
 }
 
-fn check_keys(
+/// Says which values an owner lacks, and which it must not have.
+fn wrong_keys(
     owner: &str,
     [values, defaults]: [BTreeMap<&'static str, String>; 2],
     required: &Required,
     is_free: impl Fn(&str, &str) -> bool,
-) -> Result<(), NotCalm> {
+) -> Vec<String> {
+    let mut missing = Vec::new();
+    let mut forbidden = Vec::new();
     for (key, value) in &values {
         if let Some((_, needed)) = required.iter().find(|(name, _)| name == key) {
             if value != needed {
-                return Err(NotCalm(format!("{owner} needs {key}={needed}")));
+                missing.push(format!("{key}={needed}"));
             }
         } else if defaults.get(key) != Some(value) && !is_free(key, value) {
-            return Err(NotCalm(format!("{owner} must not have {key}={value}")));
+            forbidden.push(format!("{key}={value}"));
         }
     }
-    Ok(())
+
+    let mut reasons = Vec::new();
+    if !missing.is_empty() {
+        reasons.push(format!("{owner} needs {}", missing.join(", ")));
+    }
+    if !forbidden.is_empty() {
+        reasons.push(format!("{owner} must not have {}", forbidden.join(", ")));
+    }
+    reasons
 }
 
 fn has_plain_cluster(variant: &Variant) -> bool {

@@ -575,7 +575,9 @@ mode-transactional-id-unknown = the coordinator no longer knew the producer
 mode-member-rejected = member rejected
     .seen = {$read-failed-machine} stopped reading: {$read-failed-error}.
     .rule = A coordinator rejects a member whose settings do not fit the limits of the brokers or the rest of its group.
+        It also rejects one if the group has reached group.max.size or group.consumer.max.size.
     .fix = Correct the setting that the error names, such as the session timeout, the assignor or the instance id.
+        For a full group, raise its limit or run fewer members.
 
 mode-topic-recreated = topic deleted and created again
     .rule = A client can keep its old position when a topic is deleted and created again.

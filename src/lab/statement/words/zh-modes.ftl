@@ -476,8 +476,8 @@ mode-transactional-id-unknown = 协调器已不认得该生产者
 
 mode-member-rejected = 成员被拒绝
     .seen = {$read-failed-machine} 停止了消费：{$read-failed-error}。
-    .rule = 成员的配置不符合 Broker 的限制或与组内其他成员冲突时，协调器会拒绝它。
-    .fix = 修正错误所指的配置，例如会话超时、分配器或实例 ID。
+    .rule = 成员的配置不符合 Broker 的限制或与组内其他成员冲突时，协调器会拒绝它。组的成员数达到 group.max.size 或 group.consumer.max.size 时也是如此。
+    .fix = 修正错误所指的配置，例如会话超时、分配器或实例 ID。如果组已满，请调高上限或减少成员。
 
 mode-topic-recreated = Topic 被删除后重建
     .rule = Topic 删除后重建时，客户端可能沿用旧的位置。
