@@ -155,10 +155,10 @@ fn listed_harm(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Har
 /// Whether the late or unprocessed records that an answer would explain are not those of the lag or
 /// delay in question. In every partition that is asked about, they make up less than half of it.
 fn is_other_backlog(harm: Harm, expectation: &ExpectationReport, consumers: &Consumers) -> bool {
-    let figure = match expectation.figure {
-        Some(figure @ (Figure::Lag | Figure::CommittedLag | Figure::ProcessingDelay)) => figure,
-        _ => return false,
-    };
+    let Some(figure) = expectation.figure else { return false };
+    if !matches!(figure, Figure::Lag | Figure::CommittedLag | Figure::ProcessingDelay) {
+        return false;
+    }
     let reading = match harm {
         Harm::Late => consumers.latest().map(|(reading, _)| reading),
         Harm::Unprocessed => consumers.partitions.iter().max_by_key(|it| it.unprocessed),
