@@ -16,7 +16,7 @@ use faultline_explain::{Explanation, Harm, Wanted, explain};
 use faultline_fuzz::shrink::unexcused;
 use faultline_fuzz::{Profile, campaign};
 use faultline_judge::check::Anomaly;
-use faultline_judge::{Cause, Finding, Ruling, RunOutcome, examine};
+use faultline_judge::{Cause, Class, Finding, Ruling, RunOutcome, examine};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{EndedBy, LogStartReason};
 use faultline_report::{JudgedRun, Look, headline};
@@ -93,11 +93,19 @@ fn assert_counts_agree(report: &JudgedRun, place: &str) {
     let losses = report.checks.findings.iter().filter(|finding| finding.rule.is_loss());
     let worst = losses.filter_map(|finding| finding.ruling.severity()).max();
     assert!(worst <= report.figures.loss.as_ref().and_then(Ruling::severity), "{place}");
+    assert_worst_story_leads(report, &place);
+}
+
+/// Nothing comes before a bug. Only the errors of an application may come before a known defect.
+fn assert_worst_story_leads(report: &JudgedRun, place: &str) {
     let worst = report.checks.findings.iter().filter_map(|finding| finding.ruling.severity()).max();
-    assert!(
-        worst <= report.stories.first().and_then(|account| account.severity()),
-        "the worst account leads: {place}"
-    );
+    let may_precede = |story: &Explanation| {
+        let is_error = matches!(story.harm, Some(Harm::Failed | Harm::FatalError | Harm::Hung));
+        is_error && worst == Some(Class::KnownDefect) && story.severity() < worst
+    };
+
+    let leading = report.stories.iter().find(|story| !may_precede(story));
+    assert!(worst <= leading.and_then(Explanation::severity), "the worst story leads: {place}");
 }
 
 fn assert_verified(story: &Explanation, place: &str) {
