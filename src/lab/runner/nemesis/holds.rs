@@ -42,6 +42,8 @@ impl Holds {
     fn end(&mut self, until: Time, filter: impl Fn(Place, usize) -> bool) {
         let ending = self.open.extract_if(.., |(place, fault), _| filter(*place, *fault));
         for ((place, fault), from) in ending {
+            // A run that has panicked does not know its end.
+            let until = until.max(from);
             let hold = Hold { fault: Some(fault), from, until, longest: until.since(from) };
             self.ended.push((place, hold));
         }
@@ -94,4 +96,21 @@ fn strongest<T, S: Ord + Default>(
 ) -> Option<usize> {
     let (most, fault) = faults?.iter().map(|(fault, effect)| (strength(effect), *fault)).max()?;
     if most > S::default() { Some(fault) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_pause_may_be_open_when_a_run_panics() {
+        let paused_at = Time::ZERO + Duration::from_secs(5);
+        let mut holds = Holds::default();
+        holds.open.insert(((Name::of("broker-1"), None), 0), paused_at);
+
+        let ended = holds.of_run(&[], Time::ZERO, Time::ZERO);
+        assert_eq!(ended[0].1.until, paused_at);
+    }
 }
