@@ -334,7 +334,7 @@ fn crash_loop(mut case: Case) -> Played {
     case.member("t").with("commit = 'transaction'\noutput = 'results'");
     case.expect("*", "fatal-error = 0");
 
-    let played = play(&case.text).investigated();
+    let played = play(&case.text);
     played.assert(played.run.metric("fatal-error") > 1);
     played
 }
@@ -343,6 +343,7 @@ fn crash_loop(mut case: Case) -> Played {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn no_mode_follows_from_a_later_one() {
     for played in cases(2, 12).map(crash_loop) {
+        let played = played.investigated();
         played.assert(played.why() == Some(Mode::TransactionalIdUnknown));
         played.assert(played.has_mode(Mode::DeadMember));
 
@@ -356,17 +357,20 @@ fn no_mode_follows_from_a_later_one() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_shorter_crash_loop_is_not_called_a_fix() {
+    // A run waits longer for such a member, so it dies more often.
+    const PATIENT: &str = "config.'max.poll.interval.ms' = 1200000\n[expect]";
+
     let mut shorter_loops = 0;
-    for played in cases(2, 12).map(crash_loop) {
+    for usual in cases(2, 12).map(crash_loop) {
+        let played = play(&usual.text.replace("[expect]", PATIENT)).investigated();
         let experiment = &played.run.experiments[0];
         played.assert(experiment.damage == Harm::FatalError && experiment.is_testable);
         for remedy in played.run.remedies_of(experiment) {
             played.assert(play(&remedy.scenario).run.metric("fatal-error") == 0);
         }
 
-        // The search tries this change, with which the run ends sooner.
-        let patient = "config.'max.poll.interval.ms' = 1800000\n[expect]";
-        let left = play(&played.text.replace("[expect]", patient)).run.metric("fatal-error");
+        // The search changes the settings of the file, and with the default the run ends sooner.
+        let left = usual.run.metric("fatal-error");
         if (1..=played.run.metric("fatal-error") / 2).contains(&left) {
             shorter_loops += 1;
         }
