@@ -79,6 +79,11 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
         let scenario = read(&file, &text);
         for variant in 0..scenario.variants.len() {
             let remedies = investigated(&scenario, variant, &text).remedies;
+            for remedy in &remedies {
+                let has_fallen = remedy.effect.after < remedy.effect.before;
+                assert!(has_fallen, "{file}: {}", remedy.sentence());
+            }
+
             for seed in
                 (1..=if remedies.is_empty() { 0 } else { 2 }).map(|nth| scenario.seed + 1_000 + nth)
             {

@@ -81,6 +81,11 @@ pub fn measure(
     let before = mean(&pairs, |it| gauge.whole_after(&it.before, &it.before));
     let after = mean(&pairs, |it| gauge.whole_after(&it.before, &it.after));
 
+    // A mode with a small share can vanish while the whole harm stays as it was.
+    if after >= before {
+        return Ok(Tested::InVain);
+    }
+
     let costs = costs(variant, gauge.harm, &pairs);
     let is_fix = Guarantee::weakened(variant, &plan.scenario.variants[0]).is_empty()
         && costs.iter().all(|cost| is_fair_price(cost.damage, gauge.harm));
