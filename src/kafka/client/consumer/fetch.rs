@@ -1,6 +1,8 @@
 //! Sends a consumer's Fetch requests, buffers their responses, and hands the records to a poll
 //! (`AbstractFetch`, `FetchCollector`).
 
+use std::collections::BTreeSet;
+
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset, OutOfRange, Trait};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::detail::PositionStep;
@@ -63,13 +65,14 @@ struct FetchedPartition {
 
 impl Consumer {
     pub(super) fn send_fetches(&mut self, now: Time, net: &mut Endpoint) {
+        let buffered = self.buffered_brokers();
         let mut resting = Vec::new();
         let mut by_name = Vec::new();
         for index in self.partitions.awake().to_vec() {
             self.leave_source(index);
             let Some((node, fetched)) = self.next_fetch(now, index) else { continue };
             let source = self.sources.entry(node).or_default();
-            if source.is_fetching {
+            if source.is_fetching || buffered.contains(&node) {
                 continue;
             }
 
@@ -92,10 +95,25 @@ impl Consumer {
         let wanted: Vec<_> = wanted.map(|(node, source)| (*node, source.is_fetching)).collect();
         for (node, is_fetching) in wanted {
             let Some((_, peer)) = self.find_peer(now, Some(node)) else { continue };
-            if !is_fetching {
+            if !is_fetching && !buffered.contains(&node) {
                 self.send_fetch(now, node, peer, !by_name.contains(&node), net);
             }
         }
+    }
+
+    /// Returns the brokers of the partitions whose records wait for a poll (`bufferedNodes`,
+    /// KAFKA-17182). They get no fetch, because it would have to leave those partitions out.
+    fn buffered_brokers(&self) -> BTreeSet<BrokerId> {
+        let mut brokers = BTreeSet::new();
+        for fetch in &self.completed_fetches {
+            let assigned = &self.partitions[fetch.index];
+            if let FetchState::Fetching(position) = assigned.state
+                && !assigned.is_paused
+            {
+                brokers.extend(assigned.preferred_replica().or(position.leader.leader));
+            }
+        }
+        brokers
     }
 
     /// Takes a partition out of the next fetch. The broker does not hear of that if the partition
