@@ -316,6 +316,14 @@ impl CommitRequestManager {
             ErrorCode::UnknownMemberId
             | ErrorCode::IllegalGeneration
             | ErrorCode::FencedInstanceId => (CommitError::CommitFailed, is_current),
+            // A deleted topic must not delay a revocation (`autoCommitSyncBeforeRebalance`).
+            ErrorCode::UnknownTopicOrPartition
+                if cx.config.group_protocol == GroupProtocol::Consumer
+                    && commit.is_automatic
+                    && commit.retry_until.is_some() =>
+            {
+                (CommitError::Broker(error), false)
+            }
             ErrorCode::RebalanceInProgress => (CommitError::RebalanceInProgress, is_current),
             _ => {
                 if let ErrorCode::CoordinatorNotAvailable
