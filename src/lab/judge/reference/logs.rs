@@ -254,11 +254,9 @@ impl<'a> View<'a> {
         self.stable_end(self.now.at)
     }
 
-    /// Whether the record at this offset belongs to a backlog. That may be so beyond `due_end`,
-    /// because a failed transaction can stop blocking readers long before its timeout.
+    /// Whether the record at this offset belongs to a backlog.
     pub fn is_backlog(self, offset: i64) -> bool {
-        let is_old = |record: &Record| record.decided + PROMPTLY <= self.now.at;
-        offset < self.due_end() || self.placed().any(|(at, record)| at == offset && is_old(record))
+        offset < self.due_end()
     }
 
     /// Checks that a reader may get this record.
