@@ -96,12 +96,16 @@ fn assert_counts_agree(report: &JudgedRun, place: &str) {
     assert_worst_story_leads(report, &place);
 }
 
-/// Nothing comes before a bug. Only the errors of an application may come before a known defect.
+/// Nothing comes before a bug. A client that died or hung may come before a known defect. Failed
+/// sends may do so only if no record was lost or missed.
 fn assert_worst_story_leads(report: &JudgedRun, place: &str) {
     let worst = report.checks.findings.iter().filter_map(|finding| finding.ruling.severity()).max();
+    let misses = [Harm::Lost, Harm::UnreadableRecords, Harm::Skipped, Harm::Unprocessed];
+    let has_all_records = misses.iter().all(|harm| report.figures.total(*harm).amount == 0);
     let may_precede = |story: &Explanation| {
-        let is_error = matches!(story.harm, Some(Harm::Failed | Harm::FatalError | Harm::Hung));
-        is_error && worst == Some(Class::KnownDefect) && story.severity() < worst
+        let has_stopped = matches!(story.harm, Some(Harm::FatalError | Harm::Hung));
+        let is_urgent = has_stopped || (story.harm == Some(Harm::Failed) && has_all_records);
+        is_urgent && worst == Some(Class::KnownDefect) && story.severity() < worst
     };
 
     let leading = report.stories.iter().find(|story| !may_precede(story));
