@@ -8,7 +8,7 @@ use faultline_statement::{Mode, Role};
 use faultline_verdict::JudgedRun;
 
 use crate::Inquiry;
-use crate::lab::{Difference, Lab, Plan, Spent, Trial};
+use crate::lab::{Lab, Plan, Spent, Trial};
 
 /// Notes the cause of each mode that has one among the others.
 pub fn find(lab: &mut Lab<'_>, report: &JudgedRun, inquiries: &mut [Inquiry]) {
@@ -77,7 +77,7 @@ fn fix_removes(
     let Some(fix) = fixed.fix() else { return Ok(false) };
     let scenario = faultline_scenario::parse(&lab.scenario.name, &lab.scenario.file, &fix.scenario)
         .expect("the fix has run");
-    let plan = Plan { difference: Difference::Edited(fix.scenario.clone()), scenario };
+    let plan = Plan::edited(lab.scenario, &fix.scenario, scenario);
 
     let survey = &other.survey;
     let gauge = survey.gauge;

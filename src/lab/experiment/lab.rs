@@ -200,6 +200,14 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The plan of a `scenario` that was read from an edited `text`. It gets the expectations of
+    /// the `original`, because they decide what counts as harm. Otherwise any change would seem to
+    /// remove a short stall.
+    pub fn edited(original: &Scenario, text: &str, mut scenario: Scenario) -> Plan {
+        scenario.variants[0].expect = original.variants[0].expect.clone();
+        Plan { difference: Difference::Edited(text.to_owned()), scenario }
+    }
+
     pub(crate) fn variant_mut(&mut self) -> &mut Variant {
         &mut self.scenario.variants[0]
     }

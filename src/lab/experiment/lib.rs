@@ -250,7 +250,11 @@ fn gauges(report: &JudgedRun) -> Vec<Gauge> {
     let mut all = Vec::new();
     for occurrence in report.answered() {
         let with = match occurrence.harm {
-            Harm::Beyond(bound) if bound.figure == Figure::Rebalancing => Some(Mode::Rebalance),
+            Harm::Beyond(bound)
+                if matches!(bound.figure, Figure::Rebalancing | Figure::Unowned) =>
+            {
+                Some(Mode::Rebalance)
+            }
             // A bare figure has no mode, but it may follow from another harm of the run.
             Harm::Beyond(_) => report.answered().find_map(|it| it.mode),
             _ => occurrence.story.as_ref().and_then(|it| it.with),

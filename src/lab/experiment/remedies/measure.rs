@@ -81,8 +81,10 @@ pub fn measure(
     let before = mean(&pairs, |it| gauge.whole_after(&it.before, &it.before));
     let after = mean(&pairs, |it| gauge.whole_after(&it.before, &it.after));
 
-    // A mode with a small share can vanish while the whole harm stays as it was.
-    if after >= before {
+    // Harm that an answer no longer names has no modes, so a mode can vanish while its harm stays.
+    // A mode that was really halved lowers the whole by twice as much as is demanded here.
+    let share = mean(&pairs, |it| gauge.amount(&it.before));
+    if before.saturating_sub(after) * 4 < share {
         return Ok(Tested::InVain);
     }
 

@@ -18,7 +18,7 @@ use measure::{Tested, measure};
 use crate::candidates::{self, Candidate, Candidates, Rank};
 use crate::edit::{Change, Edit, Place};
 use crate::guarantees::{Expected, Guarantee};
-use crate::lab::{Difference, Lab, Plan, Spent};
+use crate::lab::{Lab, Plan, Spent};
 use crate::survey::Survey;
 
 /// The most remedies for one kind of damage.
@@ -83,9 +83,9 @@ pub fn find(
 
 /// The changed file and its plan, or `None` if the changed scenario is invalid or the same.
 pub fn plan_of(scenario: &Scenario, text: &str, change: &Change) -> Option<(String, Plan)> {
-    let (edited, scenario) = change.apply(text, scenario)?;
-    let difference = Difference::Edited(edited.clone());
-    Some((edited, Plan { difference, scenario }))
+    let (edited, changed) = change.apply(text, scenario)?;
+    let plan = Plan::edited(scenario, &edited, changed);
+    Some((edited, plan))
 }
 
 /// The guarantees that a change weakens, or `None` if it has no plan.
