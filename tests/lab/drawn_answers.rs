@@ -256,6 +256,82 @@ fn a_long_rebalance_does_not_have_the_why_of_another_wait() {
 }
 
 #[test]
+fn time_without_an_owner_has_the_why_of_a_wait_only_if_that_had_no_owner() {
+    for mut case in cases(4, 40) {
+        let partitions = case.draw(2..5);
+        let ended = case.draw(35..45);
+        let action = case.alternate(&["pause", "crash"]);
+
+        // The second member leaves early. A pause is within the session, so it moves no partition.
+        case.topic("t", partitions);
+        case.producer("t", 20).with("rate = 1\nkeys = 20");
+        case.member("t");
+        case.member("t").with("end = 'stop'\nend-at = '1s'");
+        case.fault(action, MEMBER, 10..ended);
+        case.expect("*", "unowned = 0");
+
+        let played = play(&case.text);
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(played.run.figures.total(Harm::Stall).amount > 0);
+        played.assert(played.why().is_some() == (action == "crash"));
+    }
+}
+
+#[test]
+fn a_deploy_is_not_answered_with_the_order_across_partitions() {
+    for mut case in cases(4, 40) {
+        let partitions = case.draw(4..7);
+        let second = case.draw(2..5);
+        let stop = format!("end = 'stop'\nend-at = '{second}s'");
+        let restart = format!("{stop}\nback-after = '1s'");
+        let start = format!("start = '{second}s'");
+        let step = case.alternate(&["", &stop, &restart, &start]);
+
+        case.topic("t", partitions);
+        case.producer("t", 160).with("rate = 20\nkeys = 20");
+        case.member("t");
+        case.member("t").with(step);
+
+        let played = play(&case.text);
+        played.assert(played.run.metric("overtaken") > 0);
+        played.assert(played.has_mode(Mode::NoOrderAcrossPartitions) == step.is_empty());
+    }
+}
+
+#[test]
+fn a_fix_shortens_a_wait_that_is_harm_only_by_an_expectation() {
+    let mut fixes = 0;
+    for mut case in cases(2, 12) {
+        let figure = case.alternate(&["stall", "read-delay"]);
+        let resumed = case.draw(8..12);
+        let records = case.draw(10..15);
+
+        case.topic("t", 1);
+        if figure == "stall" {
+            case.producer("t", 5).with("rate = 1");
+            case.member("t");
+            case.fault("pause", MEMBER, 1..resumed);
+        } else {
+            case.topic("results", 1);
+            case.producer("t", records);
+            case.member("t").with("commit = 'transaction'\noutput = 'results'");
+            case.setting("max.poll.records", 1).processing_ms(400);
+        }
+        case.expect("*", &format!("{figure} = '< 1500ms'"));
+
+        let played = play(&case.text).investigated();
+        played.assert(played.run.conclusion.expectations[0].has_failed());
+        played.assert(played.run.experiments[0].is_testable);
+        for remedy in played.run.remedies_of(&played.run.experiments[0]) {
+            let left = play(&remedy.scenario).run.metric(figure);
+            played.assert(left * 4 <= played.run.metric(figure) * 3);
+            fixes += 1;
+        }
+    }
+    assert!(fixes > 0, "no case has a fix");
+}
+
+#[test]
 fn an_eviction_claims_a_missed_commit_only_if_one_was_missed() {
     for mut case in cases(3, 40) {
         let poll_interval_ms = case.draw(10_000..20_000);

@@ -3,8 +3,10 @@
 
 use faultline_account::{Figures, Harm, Total};
 use faultline_judge::{Class, Finding};
+use faultline_scenario::Variant;
 use faultline_timeline::Figure;
 use faultline_timeline::groups::LATE;
+use itertools::Itertools as _;
 
 use crate::conclusion::Facts;
 use crate::{Bug, Checks, Conclusion, Question};
@@ -167,9 +169,15 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
         // Nearly every group of several partitions changes the order of records without a common
         // key. So that counts only if it is expected, or if the scenario can be about nothing else.
         Harm::Overtaken => {
+            // A share group also changes the order within a partition when a member ends.
+            let variant = facts.account.variant;
+            let has_queue = variant.workloads.iter().any(|client| client.sharing().is_some());
+
             let expectations = &conclusion.expectations;
             let has_nothing_else = expectations.is_empty()
                 && facts.faults.is_empty()
+                && (has_queue || has_steady_members(variant))
+                && figures.stopped_clients.is_empty()
                 && Harm::ALL.iter().all(|other| figures.total(*other).amount == 0);
             has_nothing_else
                 || expectations.iter().any(|claim| claim.figure == Some(Figure::Overtaken))
@@ -188,4 +196,17 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
         Harm::ABORTED_READ => order.rule.is_none(),
         _ => true,
     }
+}
+
+/// Whether all members start together and then only read. A deploy is written without any fault.
+fn has_steady_members(variant: &Variant) -> bool {
+    let mut starts = Vec::new();
+    for workload in &variant.workloads {
+        let Some(member) = workload.membership() else { continue };
+        if member.ending.is_some() || member.pause.is_some() || member.seek.is_some() {
+            return false;
+        }
+        starts.push(workload.start);
+    }
+    starts.iter().all_equal()
 }

@@ -5,12 +5,15 @@
 
 use std::time::Duration;
 
-use faultline_account::{Account, Bound, Extent, Harm, View};
+use faultline_account::{Account, Bound, Extent, Harm, View, Waiter};
 use faultline_judge::Class;
 use faultline_protocol::topic_of;
 use faultline_scenario::{Comparison, Variant};
 use faultline_timeline::Figure;
 use faultline_timeline::groups::{Consumers, Wait};
+use faultline_trace::{MemberEvent, Trace, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
@@ -136,7 +139,8 @@ fn listed_harm(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Har
         _ if actual == 0 => &[],
         Some(Figure::Overtaken) => &[Overtaken],
         Some(Figure::SentAndMissing) => &[Lost, Failed],
-        Some(Figure::Unowned) => &[Stall, Late],
+        Some(Figure::Unowned) if waits_for_owner(facts.account, Stall) => &[Stall],
+        Some(Figure::Unowned) if waits_for_owner(facts.account, Late) => &[Late],
         Some(Figure::Latency) if is_slow_in_outages(facts.account, view, actual) => &[WriteOutage],
         // With acks=0 every outcome is unknown, and neither harm explains that.
         Some(Figure::Unknown) if is_excess && counts.written_unacknowledged * 2 >= actual => {
@@ -191,6 +195,46 @@ fn is_mostly_during(wait: Option<Wait>, longest: Option<Wait>) -> bool {
 
 fn length_ms(wait: Option<Wait>) -> u64 {
     wait.map_or(0, |wait| wait.lasted.as_millis() as u64)
+}
+
+/// Whether the partition had no owner during at least half of the wait that an answer would
+/// explain. A member that is slow or paused still owns its partitions.
+fn waits_for_owner(account: &Account<'_>, kind: Harm) -> bool {
+    const MOMENTS: u32 = 10;
+
+    let counted = account.counted(kind);
+    let Some(entry) = counted.first() else { return false };
+    let Some(group) = entry.scope.group() else { return false };
+    let Extent::Waits(waits) = &entry.extent else { return false };
+    let (period, waiter) = waits[0];
+    let partition = match waiter {
+        Waiter::Group { partition, .. } => partition,
+        _ => entry.scope.partition().expect("a late record has its partition"),
+    };
+
+    let mut members = Vec::new();
+    for (name, _, membership) in account.variant.consumers() {
+        if membership.is_some_and(|it| it.group == group.as_str()) {
+            members.push(Name::of(name));
+        }
+    }
+
+    let trace = &account.outcome.trace;
+    let has_owner = |at| members.iter().any(|it| assignment(trace, *it, at).contains(&partition));
+    let owned = period.moments(MOMENTS).filter(|at| has_owner(*at)).count();
+    owned * 2 <= MOMENTS as usize
+}
+
+/// The partitions that a member owns at some time.
+fn assignment(trace: &Trace, member: Name, at: Time) -> &[Name] {
+    for event in trace.iter().rev().filter(|it| it.machine == member && it.at <= at) {
+        match &event.what {
+            TraceKind::Member(MemberEvent::Owns { partitions }) => return partitions,
+            TraceKind::Member(MemberEvent::Ended { .. }) => break,
+            _ => {}
+        }
+    }
+    &[]
 }
 
 /// Whether the sends that took at least `p99_ms` spent most of that time in the write outages that
