@@ -16,7 +16,8 @@ use faultline_judge::RunOutcome;
 use faultline_protocol::defect::Asked;
 use faultline_runner::results::Reference;
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Action, DiskAction, Fault, Scenario, Variant};
+use faultline_scenario::{Action, Comparison, DiskAction, Fault, Scenario, Variant};
+use faultline_timeline::Figure;
 use faultline_trace::outcome::FiredFault;
 use faultline_verdict::{Factor, JudgedRun, Limit, Verdict};
 use faultline_world::Time;
@@ -205,6 +206,14 @@ impl Plan {
     /// remove a short stall.
     pub fn edited(original: &Scenario, text: &str, mut scenario: Scenario) -> Plan {
         scenario.variants[0].expect = original.variants[0].expect.clone();
+
+        // Some read delay is normal. One that is shorter than the file demands is no longer harm.
+        for expected in &mut scenario.variants[0].expect {
+            let is_demand = matches!(expected.compare, Comparison::Gt | Comparison::Ge);
+            if is_demand && expected.metric == Figure::ReadDelay.name() {
+                expected.compare = Comparison::Lt;
+            }
+        }
         Plan { difference: Difference::Edited(text.to_owned()), scenario }
     }
 
