@@ -91,6 +91,8 @@ pub(crate) struct CommitRequestManager {
     overdue_since: Option<Time>,
     next_id: u64,
     pending: Vec<PendingCommit>,
+    /// The last commit for which a revocation has waited (KIP-848).
+    before_revocation: Option<CommitId>,
     results: Vec<CommitResult>,
     /// The stored offsets that are committed or on their way. They are not committed again.
     sent: BTreeMap<TopicPartition, Offset>,
@@ -103,6 +105,7 @@ impl CommitRequestManager {
             overdue_since: None,
             next_id: 0,
             pending: Vec::new(),
+            before_revocation: None,
             results: Vec::new(),
             sent: BTreeMap::new(),
         }
@@ -188,6 +191,19 @@ impl CommitRequestManager {
             }
         };
         self.commit(step, cx, membership, offsets, true, retry_until)
+    }
+
+    /// Like [`Self::auto_commit`], but a deleted topic ends the retries, so that it does not delay
+    /// the revocation (`autoCommitSyncBeforeRevocationWithRetries`).
+    pub fn auto_commit_before_revocation(
+        &mut self,
+        step: &mut GroupStep<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+        retry_until: Time,
+    ) -> Option<CommitId> {
+        self.before_revocation = self.auto_commit(step, cx, membership, Some(retry_until));
+        self.before_revocation
     }
 
     /// Returns the stored offsets that are not sent yet, or all with `repeats_sent`. They count as
@@ -316,12 +332,7 @@ impl CommitRequestManager {
             ErrorCode::UnknownMemberId
             | ErrorCode::IllegalGeneration
             | ErrorCode::FencedInstanceId => (CommitError::CommitFailed, is_current),
-            // A deleted topic must not delay a revocation (`autoCommitSyncBeforeRebalance`).
-            ErrorCode::UnknownTopicOrPartition
-                if cx.config.group_protocol == GroupProtocol::Consumer
-                    && commit.is_automatic
-                    && commit.retry_until.is_some() =>
-            {
+            ErrorCode::UnknownTopicOrPartition if self.before_revocation == Some(id) => {
                 (CommitError::Broker(error), false)
             }
             ErrorCode::RebalanceInProgress => (CommitError::RebalanceInProgress, is_current),

@@ -291,7 +291,7 @@ impl ConsumerMembershipManager {
         let next = match stage {
             ReconcileStage::Begun => {
                 let until = step.now + cx.config.max_poll_interval;
-                match commits.auto_commit(step, cx, self, Some(until)) {
+                match commits.auto_commit_before_revocation(step, cx, self, until) {
                     Some(id) => Some(ReconcileStage::Committing(id)),
                     None => begin_revoking(step, cx, &assigned),
                 }
