@@ -176,7 +176,8 @@ impl Run<'_> {
 
     pub(crate) fn tell_violation(&self, violation: &Violation) -> Explanation {
         let Violation { rule, event, subject, breach, ruling, .. } = violation;
-        let at = event.0;
+        // The reference model reports at the end of the run what a caller saw earlier.
+        let at = event.0.min(self.after(violation.at).saturating_sub(1));
 
         let mut story = Story::new(self, Harm::from(*rule), subject.to_string().into());
         let fact = Fact::CheckFailed {
