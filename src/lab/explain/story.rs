@@ -1,7 +1,7 @@
 //! Collects the statements of one story, and has them verified.
 //!
 //! The code that decides a mode also notes its evidence. That runs for every harmed record, but few
-//! stories are told. So evidence that is costly to look up waits until its story is needed.
+//! records get a story. So evidence that is costly to look up waits until its story is needed.
 //!
 //! Other modules add three kinds of methods to [`Story`]. `decide_*` returns a mode and notes its
 //! evidence, `note_*` only notes evidence, and `tell_*` is a lookup that has waited. Questions

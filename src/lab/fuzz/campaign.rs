@@ -598,7 +598,7 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
 
     let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
     let is_original = campaign.own.is_none() && generate::can_vary(campaign.profile, seed);
-    // Whoever repeats one seed does not need a list of all that it lacks.
+    // A single seed lacks nearly all pairs, so a list of them would not help.
     let has_pairs = is_original && campaign.seeds > 1;
 
     // In a search for defects, a failure counts only if it goes away without them.
