@@ -3,7 +3,7 @@
 //! A metric that an expectation names is judged by the expectation alone. Every other anomaly or
 //! violation that the judge calls a bug or a known defect makes the run unexpected. So does a fault
 //! that never took effect or that the cluster refused, because the scenario did not happen as
-//! written.
+//! written. A file with `calm = true` fails if it is not calm.
 
 use std::cmp::Reverse;
 
@@ -59,8 +59,11 @@ pub struct Conclusion {
     pub is_complete: bool,
     /// The run has a result, and every fault took effect.
     pub is_as_written: bool,
-    /// The run fails for no other reason than expectations that could not be checked.
+    /// The run fails for no other reason than what it has left [unchecked](Self::unchecked).
     pub is_only_unchecked: bool,
+    /// The file has `calm = true` but is not calm, and no expectation reports that. This is no
+    /// implied expectation, because a search would then count its own faults as a finding.
+    is_falsely_calm: bool,
     /// The bugs that no expectation names, and then such known defects.
     pub unnamed_defects: Vec<Finding>,
     /// The finding that this run is about: a bug or a known defect, an invariant that the scenario
@@ -108,9 +111,14 @@ impl Conclusion {
         let mut others = defect_problems(facts, &expectations, &unnamed_defects);
         others.extend(facts.applications.iter().filter_map(Application::problem));
         others.extend(of_faults);
+
+        let is_falsely_calm = facts.is_falsely_calm();
         let is_only_unchecked = others.is_empty()
-            && expectations.iter().any(|claim| !claim.is_checked())
+            && (is_falsely_calm || expectations.iter().any(|claim| !claim.is_checked()))
             && !expectations.iter().any(|claim| claim.has_failed());
+        if is_falsely_calm {
+            others.push("the scenario is not calm: correct it, or remove `calm = true`".to_owned());
+        }
 
         let problems = match end {
             End::Panicked(message) => vec![format!("panicked: {message}")],
@@ -131,6 +139,7 @@ impl Conclusion {
             is_complete: *end == End::Complete,
             is_as_written,
             is_only_unchecked,
+            is_falsely_calm,
             unnamed_defects,
             broken_rule: broken_rule(facts, &expectations).cloned(),
             warning: late_faults.map(|late| late.warning),
@@ -191,10 +200,15 @@ impl Conclusion {
         if self.verdict == Verdict::Unexpected { self.unnamed_defects.first() } else { None }
     }
 
-    /// The metrics of `[expect]` that this run could not check.
+    /// The metrics that the file asks for, and that this run could not check.
     pub fn unchecked(&self) -> Vec<String> {
         let unchecked = self.expectations.iter().filter(|claim| !claim.is_checked());
-        unchecked.map(ExpectationReport::subject).chain(self.not_observed.iter().cloned()).collect()
+        let mut metrics = Vec::from_iter(unchecked.map(ExpectationReport::subject));
+        metrics.extend_from_slice(&self.not_observed);
+        if self.is_falsely_calm {
+            metrics.push(Rule::BrokenPromise.name().to_owned());
+        }
+        metrics
     }
 
     /// The number of records that the expectations of `distinct` miss.
@@ -242,6 +256,15 @@ impl Facts<'_> {
             observed.push(none_of(Figure::Hung));
         }
         (observed, not_observed)
+    }
+
+    /// See [`Conclusion::is_falsely_calm`].
+    fn is_falsely_calm(&self) -> bool {
+        let Account { variant, outcome, .. } = *self.account;
+        variant.is_calm
+            && outcome.end == End::Complete
+            && outcome.seen.is_none()
+            && variant.expect.iter().all(|claim| claim.metric != Rule::BrokenPromise.name())
     }
 
     /// Whether a producer that hangs has kept the run from its final read.
