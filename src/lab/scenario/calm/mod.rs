@@ -365,7 +365,7 @@ fn next_creation(name: &str, deleted: Duration, variant: &Variant) -> Option<Dur
 }
 
 /// A producer must not send while its topic is missing. A member follows the topic, unless it
-/// commits automatically: it would retry that commit until the new topic takes the old offset.
+/// commits automatically: such a commit can give the old offset to the new topic.
 fn survives_deletion(client: &Workload, deleted: Duration, created: Option<Duration>) -> bool {
     let Some(load) = client.load() else {
         let commits_itself =

@@ -66,12 +66,15 @@ const OF_REPLICATION: [(&str, &str); 9] = [
 ];
 const OF_CLASSIC_GROUPS: [(&str, &str); 2] =
     [("group.min.session.timeout.ms", "3500"), ("group.initial.rebalance.delay.ms", "200")];
-const OF_CONSUMER_GROUPS: [(&str, &str); 5] = [
+const OF_CONSUMER_GROUPS: [(&str, &str); 6] = [
     ("group.consumer.session.timeout.ms", "3500"),
     ("group.consumer.min.session.timeout.ms", "3500"),
     ("group.consumer.heartbeat.interval.ms", "400"),
     ("group.consumer.min.heartbeat.interval.ms", "400"),
     ("group.consumer.assignment.interval.ms", "100"),
+    // This is the default. The check deletes an empty group without offsets, and a member that was
+    // expelled from that group then dies of GROUP_ID_NOT_FOUND.
+    ("offsets.retention.check.interval.ms", "600000"),
 ];
 const OF_SHARE_GROUPS: [(&str, &str); 7] = [
     ("group.share.session.timeout.ms", "3500"),

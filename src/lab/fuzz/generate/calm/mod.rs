@@ -103,7 +103,7 @@ impl Machine {
     }
 }
 
-/// Adds the settings that a calm scenario requires.
+/// Adds the settings that a calm scenario requires. They replace drawn values.
 fn make_calm(variant: &mut Variant) {
     const VALID: &str = "a required setting is valid";
     variant.is_calm = true;
