@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use faultline_config::GroupProtocol;
 use faultline_fuzz::generate::{scenario, scenarios};
+use faultline_fuzz::shrink::failure_of;
 use faultline_fuzz::{Profile, campaign, reparsed};
 use faultline_judge::reference::{CalmRun, Promise, Seen, Sight};
 use faultline_judge::{Rule, RunOutcome, examine};
 use faultline_protocol::Placement;
 use faultline_protocol::defect::{Defect, Defects};
-use faultline_report::{Check, JudgedRun, Language, Obstacle, mechanism};
+use faultline_report::{Check, JudgedRun, Language, Obstacle, Verdict, mechanism};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, When, calm, parse, render};
 use faultline_testkit::sweep;
@@ -89,6 +91,33 @@ fn one_note_names_all_wrong_settings() {
 }
 
 #[test]
+fn a_file_that_is_not_calm_fails_without_expectations_but_is_no_finding_of_a_search() {
+    let mut file = parse("calm", "", &SMALL_FILE.replace("= 2000", "= 2100")).expect("it is valid");
+    file.variants[0].expect.clear();
+
+    let judged = JudgedRun::of(&file, 0, &run(&file));
+    assert_eq!(judged.conclusion.verdict, Verdict::Unexpected);
+    assert_eq!(judged.conclusion.unchecked(), ["broken-promise"]);
+    assert_eq!(failure_of(&judged), None);
+}
+
+#[test]
+fn only_a_calm_file_without_the_consumer_protocol_may_delete_empty_groups_early() {
+    let mut protocols = BTreeSet::new();
+    for seed in 1..=20 {
+        let variant = &mut scenario(Profile::Calm, seed).variants[0];
+        variant.cluster.config.groups.offsets_retention_check_interval = Duration::from_secs(2);
+
+        let members = variant.workloads.iter().filter(|client| client.sharing().is_none());
+        let mut configs = members.filter_map(|client| client.consumer_config());
+        let has_protocol = configs.any(|config| config.group_protocol == GroupProtocol::Consumer);
+        assert_eq!(calm::steps(variant, None).is_err(), has_protocol, "seed {seed}");
+        protocols.insert(has_protocol);
+    }
+    assert_eq!(protocols.len(), 2);
+}
+
+#[test]
 fn a_file_that_is_no_longer_calm_says_so_and_is_not_checked() {
     let edits: [fn(&mut Scenario); 3] = [
         |file| file.variants[0].cluster.config.min_insync_replicas = 1,
@@ -127,6 +156,31 @@ fn the_file_of_a_broken_promise_repeats_it() {
 
     assert!(message.contains("which was aborted. That was in step"), "{message}");
     assert_eq!(broken_promise(&run(&reparsed(&drawn).expect("it is valid"))), Some(message));
+}
+
+#[test]
+fn the_story_of_a_broken_promise_has_no_later_event() {
+    let defects = Defects::NONE.with(Defect::IgnoreLastStableOffset);
+    let mut stories = 0;
+    for seed in 1..=sweep(12, 100) {
+        let drawn = campaign::scenario(Profile::Calm, defects, seed);
+        if !drawn.variants[0].has_transactions() {
+            continue;
+        }
+        let outcome = run(&drawn);
+        let mut violations = outcome.violations.iter();
+        let Some(broken) = violations.find(|it| it.rule == Rule::BrokenPromise) else { continue };
+
+        let judged = JudgedRun::of(&drawn, 0, &outcome);
+        for story in judged.stories.iter().filter(|story| story.is(broken.rule.into())) {
+            for anchor in story.statements.iter().filter_map(|statement| statement.anchor) {
+                let at = outcome.started_at + Duration::from_nanos(anchor.ns);
+                assert!(at <= broken.at, "seed {seed}: {anchor:?}");
+            }
+            stories += 1;
+        }
+    }
+    assert!(stories > 0);
 }
 
 #[test]

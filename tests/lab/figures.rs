@@ -554,6 +554,29 @@ fn a_transaction_counts_only_the_records_that_it_has_sent() {
     assert_eq!((report.figures.counts.sent, report.figures.counts.acked), (5, 4));
 }
 
+fn assert_expectations_are_met(name: &str) {
+    let scenario = fixture(name);
+    for seed in 1..=sweep(3, 20) {
+        let problems = checked(&scenario, seed).conclusion.problems;
+        assert!(problems.is_empty(), "seed {seed}: {problems:?}");
+    }
+}
+
+#[test]
+fn an_idle_partition_does_not_delay_a_backlog() {
+    assert_expectations_are_met("idle-partition-delays-backlog");
+}
+
+#[test]
+fn the_commit_before_a_revocation_does_not_wait_for_a_new_topic() {
+    assert_expectations_are_met("commit-into-recreated-topic");
+}
+
+#[test]
+fn an_expelled_member_dies_if_its_group_was_deleted() {
+    assert_expectations_are_met("expelled-member-finds-no-group");
+}
+
 #[test]
 fn a_duplicate_ends_the_wait_for_a_follower_outside_the_isr() {
     let scenario = fixture("follower-loses-directory");
