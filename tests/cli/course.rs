@@ -106,9 +106,14 @@ fn the_committed_pages_are_those_of_today() {
     assert!(bytes <= BYTES_MAX, "the pages have {bytes} bytes");
 }
 
-/// The model cannot play the first finding. The harm of the others is in no story of a record.
-const WITHOUT_DIAGRAM: [&str; 3] =
-    ["last-two-voters", "deleted-records-return", "way-back-never-ends"];
+/// The model cannot play the first finding, and lacks the second. The harm of the others is in no
+/// story of a record.
+const WITHOUT_DIAGRAM: [&str; 4] = [
+    "last-two-voters",
+    "upgrade-in-first-rebalance",
+    "deleted-records-return",
+    "way-back-never-ends",
+];
 
 /// The experiments change the diagrams of these findings. The others are drawn without experiments,
 /// which cost ten times as much as the run.

@@ -174,7 +174,7 @@ fn the_first_command_prints_what_the_readme_shows() {
 fn the_readme_counts_the_findings_of_today() {
     let table = include_str!("../../docs/findings/README.md")
         .split("\n## ")
-        .find(|section| section.starts_with("New defects"))
+        .find(|section| section.starts_with("Problems without a known report"))
         .expect("it has this section");
     let rows = table.matches("\n| [").count();
 

@@ -75,23 +75,33 @@ fn our_findings_show() {
         ("forgotten-isr-proposal", "leader-completeness"),
         ("missed-replacement", "candidate-completeness"),
         ("eligible-but-moved", "liveness"),
+        ("moved-back-loses-all", "leader-completeness"),
         ("raised-min-isr-unheard", "lost-write"),
         ("hidden-epoch-start", "log-matching"),
         ("min-isr-change-while-down", "liveness"),
         ("elr-enabled-while-down", "liveness"),
         ("static-crash-in-handover", "stuck-group"),
         ("downgrade-forgets-rebalance", "stuck-group"),
-        ("rebootstrap-rewinds", "nonmonotonic-poll"),
-        ("late-out-of-range", "offset-rewind"),
+        ("rebootstrap-rewinds --java-client", "nonmonotonic-poll"),
+        ("late-out-of-range --java-client", "offset-rewind"),
         ("expired-classic-member", "owned-twice"),
         ("upgrade-forgets-owner", "owned-twice"),
         ("late-registration-fenced", "liveness"),
-        ("lost-revocation", "owned-twice"),
-        ("late-assignment-ack", "owned-twice"),
+        ("lost-revocation --java-client", "owned-twice"),
+        ("late-assignment-ack --java-client", "owned-twice"),
     ];
     let fails =
         |(name, rule): &(&str, &str)| !real_runs("", name).1.iter().any(|it| breaks(it, rule));
     assert_eq!(Vec::from_iter(findings.into_iter().filter(fails)), []);
+}
+
+/// The model lacks this defect, so its scenario is not shipped.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn an_upgrade_in_the_first_rebalance_stops_a_consumer() {
+    let file = include_str!("../suites/kafka/upgrade-in-first-rebalance.toml");
+    let (_, runs) = real_runs(file, "mine.toml --java-client");
+    assert!(breaks(&runs[0], "undue-error"), "{runs:?}");
 }
 
 /// Only the model checks the rules of share groups, so their defects show in the figures.
