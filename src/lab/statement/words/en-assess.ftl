@@ -845,7 +845,7 @@ durability-mirror = No setting survives the loss of the whole cluster, which nee
 durability-defects-heading = Known defects of Kafka
 durability-beaten = The mark * for {$setting}: a defect loses records when {$when}. This cluster with
     default timeouts shows it:
-durability-defects-lead = These four defects of Kafka 4.4 lose records with min.insync.replicas=2, although no power and no
+durability-defects-lead = These four defects of Kafka 4.4 lose records with acks=all, although no power and no
     disk fails. They need rare timings or an operator's action. Faultline found them, and Kafka's developers have not reviewed these findings.
     Each page says what real brokers did. Scenarios call the first one equal-epoch-drops-pending.
 durability-defects =

@@ -737,7 +737,7 @@ durability-watch = 观看回放
 durability-mirror = 整个集群被毁时，任何配置都保不住消息，这需要镜像：`faultline help mirror.md`。
 durability-defects-heading = Kafka 的已知缺陷
 durability-beaten = {$setting} 的 * 标记：一个缺陷会在{$when}时丢消息。下面这个使用默认超时的集群可以重现：
-durability-defects-lead = Kafka 4.4 的这些缺陷在 min.insync.replicas=2 下也会丢消息，无需断电或坏盘。它们需要罕见的时序或运维操作。
+durability-defects-lead = Kafka 4.4 的这些缺陷在 acks=all 下也会丢消息，无需断电或坏盘。它们需要罕见的时序或运维操作。
     它们由 Faultline 发现，尚未经 Kafka 开发者审阅。各页面说明了真实 Broker 的表现。第一个在场景中叫 equal-epoch-drops-pending。
 durability-defects =
     .forgotten-isr-proposal = Leader 的元数据滞后时两个 Follower 重新加入 ISR，随后网络中断并崩溃：
