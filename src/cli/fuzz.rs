@@ -41,8 +41,9 @@ pub const FOUND: &str = "reports/found";
 /// page that replays it. Damage by a defect that Kafka is known to have today is counted
 /// separately, and is not a failure.
 ///
-/// With --on kafka, each seed is a short scenario that also runs on real brokers, and the profiles
-/// take turns. Scenarios in which clients see something else there are shrunk and kept.
+/// With --on kafka, the subject is Kafka's own code. Each seed boots one cluster, which plays about
+/// 25 calm episodes in a few minutes. A broken guarantee or an uncaught exception is a failure,
+/// even if it is a known one. Its episode is replayed alone, unless --no-shrink is given.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("real").arg("on")
     .conflicts_with_all(["scenario", "defects", "failures", "explain_all"]))]
@@ -57,7 +58,7 @@ Examples:
   faultline fuzz my.toml --set tolerate.racks=1      the same, in one rack at a time
   faultline fuzz --seeds 1000000 --shard 3/8 --out campaign
                                                    one of eight machines; see `faultline merge`
-  faultline fuzz --on kafka --seeds 30               compare the simulation with Apache Kafka
+  faultline fuzz --on kafka --seeds 4                search Apache Kafka itself for bugs
 
 Ctrl-C ends a campaign within a second. It still reports, but shrinks no further failure.
 

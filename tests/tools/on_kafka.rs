@@ -209,8 +209,8 @@ fn the_shards_of_a_campaign_merge() {
     assert_eq!((shard(2), faultline(dir.path(), "merge all").0, shard(1)), (0, 2, 0));
     let (code, said) = faultline(dir.path(), "merge all --format json");
     let json: Value = serde_json::from_str(&said).unwrap();
-    let [agree, differ, incomparable] =
-        ["agree", "differ", "incomparable"].map(|key| json["summary"][key].as_u64().unwrap());
-    assert_eq!((agree + differ + incomparable, code == 1), (1, differ > 0), "{said}");
+    let has_alarms = !json["causes"].as_array().unwrap().is_empty();
+    assert_eq!(code, i32::from(has_alarms), "{said}");
+    assert!(json["summary"]["episodes"].as_u64() > Some(0), "{said}");
     assert_eq!(json["scenarios"][0]["seed"], 1);
 }

@@ -88,14 +88,6 @@ impl Profile {
         Profile::Share,
         Profile::Calm,
     ];
-    pub const OF_ONE_CLUSTER: [Profile; 6] = [
-        Profile::Replication,
-        Profile::Storage,
-        Profile::Groups,
-        Profile::Transactions,
-        Profile::All,
-        Profile::Share,
-    ];
 
     /// Looks a profile up by its [name](Profile::name).
     pub fn named(name: &str) -> Option<Profile> {

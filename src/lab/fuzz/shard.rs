@@ -18,7 +18,7 @@ use thiserror::Error;
 
 /// The [`Plan::NAME`] of `faultline fuzz --on`. That plan is among the tools, but the testbed must
 /// recognize its files.
-pub const REAL_CAMPAIGN: &str = "compared";
+pub const REAL_CAMPAIGN: &str = "episodes";
 
 /// Work that consists of independent blocks.
 pub trait Plan: Clone + PartialEq + Serialize + DeserializeOwned {

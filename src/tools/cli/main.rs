@@ -5,6 +5,7 @@
 //! command.
 
 mod assess;
+mod campaign;
 mod cluster;
 mod real;
 mod serve;
@@ -38,8 +39,22 @@ fn execute(command: Command) -> anyhow::Result<Exit> {
         Command::Tool(Tool::Topics(args)) => topics::topics(&args),
         Command::Tool(Tool::Feed(args)) => test::feed::feed(&args),
         Command::Run(args) if args.real.on.is_some() => real::run(&args),
-        Command::Fuzz(args) if args.real.on.is_some() => real::fuzz(&args),
-        Command::Merge(args) if merge::has_real_shards(&args)? => real::merge(&args),
+        Command::Fuzz(args) if args.real.on.is_some() => campaign::fuzz(&args),
+        Command::Merge(args) if merge::has_real_shards(&args)? => campaign::merge(&args),
         of_testbed => faultline_cli::execute(of_testbed),
     }
+}
+
+/// The time of this process and of all its children, killed ones included. `proc_pid_stat(5)` has
+/// the fields.
+fn processor_seconds() -> Option<f64> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    let ticks = stat
+        .rsplit_once(") ")?
+        .1
+        .split(' ')
+        .skip(11)
+        .take(4)
+        .map(|ticks| ticks.parse::<f64>().ok());
+    Some(ticks.sum::<Option<f64>>()? / 100.0)
 }

@@ -1,30 +1,20 @@
-//! `--on kafka` plays scenarios on Kafka's own code, and compares them with the runs of the model.
-//! `faultline run` takes given scenarios, and `faultline fuzz` generated ones.
+//! `faultline run --on kafka` plays scenarios on Kafka's own code, and compares them with the runs
+//! of the model.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
-use faultline_cli::fuzz::{FOUND, FuzzArgs, ProfileArg};
-use faultline_cli::merge::{self, MergeArgs};
+use anyhow::{Context as _, ensure};
 use faultline_cli::pool::{self, Task};
-use faultline_cli::shard::Log;
 use faultline_cli::tools::real::RealArgs;
 use faultline_cli::{
     Exit, RunArgs, RunFormat, SHIPPED, inform, print, stdout_look, stop_on_signal, to_json,
 };
-use faultline_fuzz::shard::{Block, Shard};
 use faultline_judge::is_seen_on_kafka;
 use faultline_real::agreement::{Agreement, Figure};
-use faultline_real::campaign::{Played, RealCampaign, RealReport, Summary};
-use faultline_real::comparison::{Bench, Comparison};
+use faultline_real::comparison::{Bench, Comparison, Summary};
 use faultline_real::nodes::{Software, missing};
 use faultline_report::{Detail, JudgedRun, Report, Verdict, human, result, wrap};
-use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
 use faultline_trace::seconds;
@@ -32,15 +22,8 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-fn software(args: &RealArgs) -> anyhow::Result<Software> {
+pub fn software(args: &RealArgs) -> anyhow::Result<Software> {
     Ok(Software::find(args.release(), args.java_client, &inform)?)
-}
-
-/// The options as a command line has them.
-fn options(args: &RealArgs) -> String {
-    let release = args.release().map(|release| format!("-{release}"));
-    let client = if args.java_client { " --java-client" } else { "" };
-    format!("--on kafka{}{client}", String::from_iter(release))
 }
 
 /// With several scenarios, variants that take longer than this are skipped.
@@ -323,136 +306,4 @@ fn test_case(compared: &Compared<'_>, name: &str) -> TestCase {
     let mut case = TestCase::new(variant.as_str(), status);
     case.set_system_out(comparison.details(name, |_| true));
     case
-}
-
-/// Runs a campaign on Apache Kafka.
-pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
-    if args.profile == ProfileArg::Calm {
-        bail!("--profile calm cannot be used with --on, which plays only short scenarios");
-    }
-    if args.profile == ProfileArg::Mirror {
-        bail!("--profile mirror cannot be used with --on, which starts only one cluster");
-    }
-
-    let software = software(&args.real)?;
-    let campaign = RealCampaign {
-        on: software.name(),
-        options: options(&args.real),
-        profile: args.profile.profile(),
-        first_seed: args.first_seed(),
-        seeds: args.seeds.unwrap_or(u64::from(u32::MAX)),
-        shrinks: !args.no_shrink,
-    };
-
-    #[allow(clippy::disallowed_types, reason = "a budget in real time")]
-    let clock = std::time::Instant::now();
-    let has_no_budget = args.time.is_none() && args.seeds.is_none();
-    let time = if has_no_budget { Some(Duration::from_secs(60)) } else { args.time };
-    let jobs = args.jobs.map_or_else(cores, usize::from);
-    let out = args.out.as_deref().unwrap_or(Path::new(FOUND));
-    let is_over = || time.is_some_and(|time| clock.elapsed() >= time);
-    play(&campaign, &software, (args.shard, jobs), (out, args.format), is_over)
-}
-
-/// Joins the shards of such a campaign.
-pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
-    let shards = merge::read::<RealCampaign>(args)?;
-    let (campaign, blocks) = merge::join_all(args, &shards)?;
-    let played = blocks.into_iter().map(|(_, block)| block.result.clone()).collect();
-    conclude(campaign, played, args.out(), args.format.into())
-}
-
-/// Plays the seeds of a campaign, or those of one shard. Without a shard, `is_over` can end it
-/// early.
-fn play(
-    campaign: &RealCampaign,
-    software: &Software,
-    (shard, jobs): (Option<Shard>, usize),
-    (out, format): (&Path, RunFormat),
-    is_over: impl Fn() -> bool + Sync,
-) -> anyhow::Result<Exit> {
-    let stop = stop_on_signal();
-    let log = shard.map(|shard| Log::open(campaign.clone(), shard, out, stop)).transpose()?;
-    let blocks = (log.as_ref().map_or(0, Log::done)..)
-        .map(|index| shard.unwrap_or(Shard::WHOLE).block(index));
-    let blocks = Mutex::new(blocks.take_while(|block| *block < campaign.seeds));
-    let all = Mutex::new(Vec::new());
-    let next = || {
-        let block = lock(&blocks).next()?;
-        if stop.load(Ordering::Relaxed) || is_over() { None } else { Some(block) }
-    };
-
-    for_each(jobs, next, |block| {
-        let say = |what: &str| inform(&format!("seed {}: {what}", campaign.first_seed + block));
-        let played = campaign.play(Bench { software, is_given: false, say: &say }, block, out);
-        match &played {
-            Ok(played) => {
-                say(&played.comparison.agreement.to_string());
-                if let Some(log) = &log {
-                    log.add(Block { block, result: played.clone() });
-                }
-            }
-            Err(_) => stop.store(true, Ordering::Relaxed),
-        }
-        lock(&all).push(played);
-    });
-
-    let all = lock(&all)
-        .drain(..)
-        .collect::<Result<Vec<Played>, _>>()
-        .with_context(|| out.display().to_string())?;
-    match log {
-        Some(log) => log.finish(|blocks| {
-            Summary::of(blocks.iter().map(|block| &block.result.comparison)).text()
-        }),
-        None => conclude(campaign, all, out, format),
-    }
-}
-
-/// Writes `report.json` and the scenarios that do not agree, and prints the result of a campaign.
-fn conclude(
-    campaign: &RealCampaign,
-    mut all: Vec<Played>,
-    out: &Path,
-    format: RunFormat,
-) -> anyhow::Result<Exit> {
-    all.sort_by_key(|played| played.seed);
-    let report = RealReport::of(campaign, &all);
-    let file = |seed| out.join(format!("seed-{seed}.toml"));
-    let json = to_json(&report)?;
-
-    let scenarios =
-        all.iter().filter_map(|played| Some((file(played.seed), played.scenario.as_ref()?)));
-    for (path, text) in scenarios.chain([(out.join("report.json"), &json)]) {
-        fs::create_dir_all(out)
-            .and_then(|()| fs::write(&path, text))
-            .with_context(|| path.display().to_string())?;
-    }
-
-    let text = report.text(|seed| file(seed).display().to_string());
-    format.print("fuzz", exit_of(report.summary), &text, &json)
-}
-
-/// The exit code of a campaign. A generated scenario can always be played, so one without a
-/// comparison has failed.
-fn exit_of(campaign: Summary) -> Exit {
-    match campaign {
-        Summary { differ: 1.., .. } => Exit::Unexpected,
-        Summary { agree: 0, .. } | Summary { incomparable: 1.., .. } => Exit::Broken,
-        Summary { .. } => Exit::AsExpected,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_campaign_passes_only_if_every_scenario_agrees() {
-        let exit = |agree, differ, incomparable| exit_of(Summary { agree, differ, incomparable });
-        assert_eq!(
-            [exit(9, 0, 0), exit(9, 1, 1), exit(9, 0, 1), exit(0, 0, 0)],
-            [Exit::AsExpected, Exit::Unexpected, Exit::Broken, Exit::Broken]
-        );
-    }
 }

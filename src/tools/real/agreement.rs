@@ -282,14 +282,6 @@ impl Figure {
         self.is_in_doubt() && (self.is_exact || self.real.len() >= REAL_RUNS)
     }
 
-    /// Whether a simulated run is still far from the real ones, in the same direction.
-    pub(crate) fn is_kept_by(&self, simulated: &Seen) -> bool {
-        let value = simulated.get(&(self.kind, self.name.clone()));
-        let is_above = |simulated: u64| self.real.iter().any(|real| simulated > *real);
-        is_above(value) == is_above(self.least)
-            && Figure { least: value, most: value, ..self.clone() }.is_in_doubt()
-    }
-
     /// The simulated range and the real values, in words.
     pub fn cells(&self) -> [String; 2] {
         let text = |value: &u64| match self.kind {

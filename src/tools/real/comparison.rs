@@ -78,6 +78,35 @@ impl Comparison {
     }
 }
 
+/// The number of comparisons with each result.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Summary {
+    pub agree: usize,
+    pub differ: usize,
+    pub incomparable: usize,
+}
+
+impl Summary {
+    pub fn of<'a>(comparisons: impl IntoIterator<Item = &'a Comparison>) -> Summary {
+        let mut summary = Summary::default();
+        for comparison in comparisons {
+            *match comparison.agreement {
+                Agreement::Agrees => &mut summary.agree,
+                Agreement::Differs { .. } => &mut summary.differ,
+                Agreement::Incomparable { .. } => &mut summary.incomparable,
+            } += 1;
+        }
+        summary
+    }
+
+    pub fn text(self) -> String {
+        format!(
+            "{} agree, {} differ, {} cannot be compared",
+            self.agree, self.differ, self.incomparable
+        )
+    }
+}
+
 impl Bench<'_> {
     /// Compares a variant that Kafka can play, from `seed` on. Each real run has a folder in
     /// `directory`, which is emptied first. It also returns their reports, the most telling first.
@@ -136,7 +165,7 @@ impl Bench<'_> {
     }
 
     /// Makes one real run. It leaves its report, its history, its trace and Kafka's logs.
-    fn play(
+    pub(crate) fn play(
         &self,
         (scenario, variant): (&Scenario, usize),
         directory: &Path,

@@ -1,9 +1,9 @@
-//! Compares runs of the model with runs on Apache Kafka's own code: `faultline run --on kafka` and
+//! Plays scenarios on Apache Kafka's own code: `faultline run --on kafka` and
 //! `faultline fuzz --on kafka`.
 //!
 //! [`nodes`] runs a scenario on Kafka. [`agreement`] decides whether the figures of such runs agree
 //! with those of the model, and [`comparison`] makes as many runs as that decision needs.
-//! [`campaign`] does so for generated scenarios.
+//! [`campaign`] searches Kafka itself for bugs, with generated scenarios.
 //!
 //! For example, `faultline run --on kafka` gives a scenario to a [`comparison::Bench`]. The bench
 //! plays one seed on Kafka, and several on the model. Each [`agreement::Figure`], such as the

@@ -387,9 +387,9 @@ const KAFKA: &[Suite] = &[
     },
     Suite {
         name: "kafka-fuzz",
-        about: "a generated scenario of each profile agrees with Apache Kafka",
+        about: "Apache Kafka keeps its promises in a series of generated episodes",
         needs: &["mvn"],
-        steps: &["$FAULTLINE fuzz --on kafka --seeds 5 --no-shrink --out target/kafka-fuzz"],
+        steps: &["$FAULTLINE fuzz --on kafka --seeds 1 --no-shrink --out target/kafka-fuzz"],
     },
     Suite {
         name: "kafka-durability",

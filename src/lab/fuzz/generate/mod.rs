@@ -30,7 +30,6 @@ mod limits;
 mod mirror;
 mod moments;
 mod operations;
-mod playable;
 mod quiet;
 mod quorum;
 mod reassignments;
@@ -47,6 +46,7 @@ use std::fmt::Debug;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+pub use calm::Series;
 pub use commands::command_faults;
 use episodes::Episode;
 use faultline_protocol::topic_of;
@@ -54,7 +54,6 @@ use faultline_scenario::{Fault, Messages, Scenario, Target, Topic, Variant, When
 use faultline_world::sim::Direction;
 use faults::{Kind, Regime};
 use kafka_protocol::messages::ApiKey;
-pub use playable::{ends_soon, playable};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::strategy::ValueTree as _;

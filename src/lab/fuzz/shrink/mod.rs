@@ -15,6 +15,7 @@
 
 mod schedule;
 mod shape;
+mod step;
 mod strategy;
 mod triggers;
 
@@ -33,6 +34,7 @@ use faultline_verdict::{
 };
 use itertools::Itertools as _;
 pub use schedule::{as_admitted, without};
+pub use step::step_alone;
 pub use strategy::{Scenarios, Schedules};
 
 use super::hunt::defects_do_the_harm;

@@ -14,6 +14,7 @@ use super::run::{PATIENCE, Run, Status, by_incident};
 use super::search::{Search, UNFINISHED};
 use super::series::Omitted;
 use super::{TestArgs, machine_name};
+use crate::processor_seconds;
 
 pub(super) struct Summary<'a> {
     pub args: &'a TestArgs,
@@ -408,18 +409,4 @@ impl Summary<'_> {
         }
         notes
     }
-}
-
-/// The time of this process and of all its children, killed ones included. `proc_pid_stat(5)` has
-/// the fields.
-fn processor_seconds() -> Option<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks = stat
-        .rsplit_once(") ")?
-        .1
-        .split(' ')
-        .skip(11)
-        .take(4)
-        .map(|ticks| ticks.parse::<f64>().ok());
-    Some(ticks.sum::<Option<f64>>()? / 100.0)
 }

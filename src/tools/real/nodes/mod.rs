@@ -110,6 +110,12 @@ impl Played {
         self.left.failure.as_deref()
     }
 
+    /// What each broker and controller has printed.
+    pub(crate) fn server_logs(&self) -> impl Iterator<Item = (Name, &[(Time, String)])> {
+        let logs = self.left.printed.iter().map(|(machine, lines)| (*machine, &lines[..]));
+        logs.filter(|(name, _)| name.starts_with("broker") || name.starts_with("controller"))
+    }
+
     /// Writes the log of each JVM into `directory`. Each line begins with the seconds since the
     /// start of the workloads, as reports count them.
     pub(crate) fn write_logs(&self, directory: &Path) -> io::Result<()> {

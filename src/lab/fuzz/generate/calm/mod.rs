@@ -1,12 +1,14 @@
 //! The state machine that draws calm runs: one step at a time, each possible in the state that the
 //! earlier ones have left. `setup` draws the first state, `clients` the workloads, and `steps` the
 //! transitions. `faultline_judge::reference` is the model against which the run is checked.
+//! `series` draws longer runs for Kafka's own code.
 //!
 //! `proptest-state-machine` does not fit. It applies each transition to a live system, and shrinks
 //! its own list of transitions. Here the steps become a scenario file, which runs as a whole and
 //! shrinks like any other.
 
 mod clients;
+mod series;
 mod setup;
 mod steps;
 
@@ -19,6 +21,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, TestRng, TestRunner};
 
 use self::clients::{Group, Member};
+pub use self::series::Series;
 use self::setup::Setup;
 use crate::reparsed;
 
@@ -29,15 +32,25 @@ const STEPS_MAX: u64 = 32;
 /// An administrator inspects the cluster between two steps.
 const INSPECTION_MS: u64 = 200;
 
+/// The servers for which a run is drawn.
+#[derive(Clone, Copy)]
+enum Purpose {
+    /// A short run, which avoids Kafka's known defects.
+    Model,
+    /// One of several long runs for the same cluster.
+    Kafka { series: Series, candidate: u64 },
+}
+
 /// A strategy for calm scenarios.
 pub fn scenarios() -> BoxedStrategy<Scenario> {
-    Just(()).prop_perturb(|(), rng| scenario(rng)).boxed()
+    Just(()).prop_perturb(|(), rng| scenario(rng, Purpose::Model)).boxed()
 }
 
 /// The time that a step needs depends on the whole file. So the same steps are drawn twice: first
 /// far apart, and then each as soon as the last one has settled.
-fn scenario(rng: TestRng) -> Scenario {
-    let sparse = Machine::run(rng.clone(), (0..STEPS_MAX).map(|step| step * SLOT_MS).collect());
+fn scenario(rng: TestRng, purpose: Purpose) -> Scenario {
+    let sparse =
+        Machine::run(rng.clone(), purpose, (0..STEPS_MAX).map(|step| step * SLOT_MS).collect());
     let steps = calm::steps(&sparse.variants[0], None).expect("the machine draws calm steps");
 
     let mut starts_ms = vec![0];
@@ -46,12 +59,13 @@ fn scenario(rng: TestRng) -> Scenario {
         let end_ms = ends_ms.filter(|end_ms| end_ms / SLOT_MS == slot).max().unwrap_or(0);
         starts_ms.push(starts_ms[slot as usize] + end_ms % SLOT_MS + INSPECTION_MS);
     }
-    reparsed(&Machine::run(rng, starts_ms)).expect("the required settings are valid")
+    reparsed(&Machine::run(rng, purpose, starts_ms)).expect("the required settings are valid")
 }
 
 /// The state after some steps, and the tables that lead to it.
 struct Machine {
     dice: Dice,
+    purpose: Purpose,
     setup: Setup,
     /// The start of each step.
     starts_ms: Vec<u64>,
@@ -66,12 +80,24 @@ struct Machine {
 }
 
 impl Machine {
-    fn run(rng: TestRng, starts_ms: Vec<u64>) -> Scenario {
+    fn run(rng: TestRng, purpose: Purpose, starts_ms: Vec<u64>) -> Scenario {
         let mut dice = Dice(TestRunner::new_with_rng(Config::default(), rng));
-        let setup = Setup::draw(&mut dice);
+        let setup = match purpose {
+            Purpose::Model => Setup::draw(&mut dice),
+            Purpose::Kafka { series, .. } => Setup::draw_for(series.profile, &mut dice),
+        };
         let mut text = setup.text(&mut dice);
+
+        // From here on, each candidate has a random stream of its own.
+        if let Purpose::Kafka { candidate, .. } = purpose {
+            for _ in 0..candidate {
+                dice = Dice(TestRunner::new_with_rng(Config::default(), dice.0.new_rng()));
+            }
+        }
+
         let mut machine = Machine {
             dice,
+            purpose,
             partitions: setup.partitions,
             setup,
             starts_ms,

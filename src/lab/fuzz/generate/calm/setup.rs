@@ -2,6 +2,7 @@
 //! let a short run reach compaction, snapshots and loads in several reads.
 
 use super::{Dice, Table};
+use crate::Profile;
 
 /// The choices that hold for a whole run.
 pub struct Setup {
@@ -80,6 +81,25 @@ impl Setup {
             has_racks: dice.chance(12),
             compacts: dice.chance(25),
             recreates: !has_transactions && dice.chance(25),
+        }
+    }
+
+    /// Draws until the setup has the subject of this profile.
+    pub fn draw_for(profile: Profile, dice: &mut Dice) -> Setup {
+        loop {
+            let setup = Setup::draw(dice);
+            let may_lose_power = !setup.has_transactions && !setup.has_share_group;
+            let fits = match profile {
+                Profile::Replication => may_lose_power && !setup.has_group,
+                Profile::Storage => may_lose_power && setup.compacts,
+                Profile::Groups => setup.has_group && !setup.has_share_group,
+                Profile::Transactions => setup.has_transactions,
+                Profile::Share => setup.has_share_group,
+                Profile::All | Profile::Calm | Profile::Mirror => true,
+            };
+            if fits {
+                return setup;
+            }
         }
     }
 

@@ -6,10 +6,12 @@ use strum::VariantArray;
 
 use super::clients::{BURST_MS, GROUP, Member, Protocol, SHARE_GROUP};
 use super::setup::STORAGE;
-use super::{Machine, Table};
+use super::{Machine, Purpose, Table};
 
 /// More members cost time, and add nothing new.
 const MEMBERS_MAX: usize = 3;
+/// The steps of [`Machine::restart_everything`].
+const RESTART_STEPS: usize = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, VariantArray)]
 enum Transition {
@@ -40,13 +42,17 @@ enum Transition {
     FailDuringJoin,
     FenceShareWrite,
     FailShareWrites,
+    Overlap,
 }
 
 impl Machine {
     pub(super) fn take_steps(&mut self) {
         self.begin();
 
-        let steps = self.dice.draw(4..=8_usize);
+        let steps = match self.purpose {
+            Purpose::Model => self.dice.draw(4..=8_usize),
+            Purpose::Kafka { series, .. } => series.episodes - RESTART_STEPS,
+        };
         while self.step < steps {
             let mut choices = Vec::new();
             for &transition in Transition::VARIANTS {
@@ -86,6 +92,7 @@ impl Machine {
         let has_room = !self.groups.is_empty() && self.members.len() < MEMBERS_MAX;
         // Kafka has known defects where a failure meets a migration or a static member.
         let is_plain = self.groups.iter().all(|group| !group.is_static && !group.has_migrated);
+        let is_for_kafka = matches!(self.purpose, Purpose::Kafka { .. });
 
         match transition {
             InterleaveTransactions | AbandonTransaction | FenceProducer | StallProducer => {
@@ -94,8 +101,11 @@ impl Machine {
             Read => !setup.recreates,
             CutPower => !setup.has_transactions && !setup.has_share_group,
             Join => has_room,
-            Migrate => has_room && setup.has_group && is_plain,
-            FailDuringJoin => has_room && is_plain,
+            Migrate => has_room && setup.has_group && (is_plain || is_for_kafka),
+            FailDuringJoin => has_room && (is_plain || is_for_kafka),
+            Overlap => is_for_kafka && !self.groups.is_empty(),
+            // A member ends only once, so a long run would fill up with members that cannot leave.
+            Bounce if is_for_kafka && self.members.iter().any(|member| !member.can_end) => false,
             Leave | Bounce => self.members.iter().any(|member| member.can_end),
             FailMember => !self.members.is_empty(),
             Seek => self.members.iter().any(|member| member.can_seek),
@@ -104,7 +114,7 @@ impl Machine {
             CreatePartitions => self.partitions < 4,
             RecreateTopic => setup.recreates,
             MoveCoordinator => setup.has_group,
-            MoveToOtherDisk => setup.log_dirs > 1 && setup.brokers == 3,
+            MoveToOtherDisk => !is_for_kafka && setup.log_dirs > 1 && setup.brokers == 3,
             Upgrade => setup.has_old_transactions,
             FenceShareWrite | FailShareWrites => setup.has_share_group,
             DeleteRecords | MoveLeaders | AlterConfig | FailServer | FailMessage => true,
@@ -124,7 +134,12 @@ impl Machine {
         }
 
         let at_ms = self.next_step();
+        self.apply_at(transition, at_ms);
+    }
+
+    fn apply_at(&mut self, transition: Transition, at_ms: u64) {
         match transition {
+            Transition::Overlap => self.overlap(at_ms),
             Transition::InterleaveTransactions => {
                 self.add_transactions("returns", self.start_ms());
             }
@@ -139,6 +154,7 @@ impl Machine {
                 self.add_transactions("returns", at_ms);
             }
             Transition::StallProducer => self.stall_producer(at_ms),
+
             Transition::Read => self.add_reader(),
             Transition::Join => self.join(at_ms),
             Transition::Migrate => self.migrate(at_ms),
@@ -160,6 +176,7 @@ impl Machine {
             Transition::Seek => self.seek(at_ms),
             Transition::RejectRecords => self.reject_records(),
             Transition::ResetOffsets => self.reset_offsets(at_ms),
+
             Transition::CreatePartitions => {
                 let count = self.partitions + self.dice.draw(1..=2_u32);
                 self.partitions = count;
@@ -185,6 +202,7 @@ impl Machine {
                 self.setup.has_old_transactions = false;
                 self.untargeted_fault("upgrade", at_ms).config("transaction.version", 2);
             }
+
             Transition::FailServer => self.fail_server(at_ms),
             Transition::CutPower => {
                 self.hit_server(&["power-loss", "power-loss", "disk-replace"], at_ms)
@@ -198,6 +216,31 @@ impl Machine {
                     .set("direction", "request")
                     .time("for", 38_000);
             }
+        }
+    }
+
+    /// Members come and go, and then something fails, all before the group has settled.
+    fn overlap(&mut self, mut at_ms: u64) {
+        for _ in 0..self.dice.draw(1..=3_u32) {
+            let change =
+                self.dice.pick(&[Transition::Join, Transition::Migrate, Transition::Leave]);
+            if !self.allows(change) {
+                continue;
+            }
+
+            if change == Transition::Leave {
+                // A crash would be a second failure.
+                let member = self.pick_member(|member| member.can_end);
+                self.end(member, "stop", at_ms);
+            } else {
+                self.apply_at(change, at_ms);
+            }
+            at_ms += self.dice.draw(1..400_u64);
+        }
+
+        let failure = self.dice.pick(&[Transition::FailServer, Transition::FailMember]);
+        if self.allows(failure) {
+            self.apply_at(failure, at_ms);
         }
     }
 
@@ -467,7 +510,7 @@ impl Machine {
 fn weight(transition: Transition) -> usize {
     use Transition::*;
     match transition {
-        FailServer | RecreateTopic | RejectRecords => 12,
+        FailServer | RecreateTopic | RejectRecords | Overlap => 12,
         Join | Leave | InterleaveTransactions | FailMessage => 8,
         CutPower | FailMember | FailDuringJoin | CreatePartitions | MoveToOtherDisk => 6,
         AbandonTransaction | FenceProducer | StallProducer | Bounce | Seek | Migrate => 4,

@@ -1,0 +1,165 @@
+//! Finds the alarms of one run, and counts its episodes.
+
+use faultline_judge::{Damage, Finding, Rule, Ruling, RunOutcome};
+use faultline_report::JudgedRun;
+use faultline_scenario::calm::{self, Change, Step};
+use faultline_scenario::{Scenario, Variant, When};
+use faultline_trace::outcome::End;
+use faultline_world::Time;
+use faultline_world::name::Name;
+use serde::{Deserialize, Serialize};
+
+use super::exceptions::{self, Line};
+
+const UNFINISHED: &str = "unfinished";
+
+/// The first case of one cause in a run.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Alarm {
+    /// The broken rule and promise, or an exception and the method that threw it.
+    pub cause: String,
+    pub detail: String,
+    /// It counts from 1, and is the index of a step. Damage in the history has none.
+    pub episode: Option<usize>,
+    /// The name of the finding, or `None` if the alarm is new.
+    pub known: Option<String>,
+    pub alone: Alone,
+}
+
+/// The result of replaying the episode of an alarm on a new cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "result")]
+pub enum Alone {
+    NotReplayed,
+    DoesNotRepeat,
+    Repeats { scenario: String },
+}
+
+/// What one run shows. [`Played`](super::Played) explains the fields.
+#[derive(Default)]
+pub struct Examined {
+    pub episodes: u64,
+    pub episodes_with_failure: u64,
+    pub alarms: Vec<Alarm>,
+    pub problem: Option<String>,
+}
+
+impl Examined {
+    pub fn of<'a>(
+        scenario: &Scenario,
+        outcome: &RunOutcome,
+        report: &JudgedRun,
+        logs: impl IntoIterator<Item = (Name, &'a [Line])>,
+    ) -> Examined {
+        let variant = &scenario.variants[0];
+        let steps = calm::steps(variant, scenario.duration).expect("a series is calm");
+        let run = Run { variant, steps, outcome };
+
+        let mut examined = Examined::default();
+        for step in run.judged_episodes() {
+            examined.episodes += 1;
+            examined.episodes_with_failure += u64::from(has_failure(step));
+        }
+
+        for finding in &report.checks.findings {
+            if finding.ruling.severity().is_some() {
+                examined.alarms.push(run.alarm_of(finding));
+            }
+        }
+        for exception in exceptions::first_of_each(logs) {
+            examined.alarms.push(Alarm {
+                known: None,
+                episode: run.episode_at(exception.at),
+                cause: exception.cause,
+                detail: exception.detail,
+                alone: Alone::NotReplayed,
+            });
+        }
+
+        match &outcome.end {
+            End::Complete => {}
+            End::Unfinished(awaited) if outcome.timeline.began_at().is_some() => {
+                examined.alarms.push(Alarm {
+                    cause: UNFINISHED.to_owned(),
+                    detail: format!("the run waited in vain for {awaited}"),
+                    episode: None,
+                    known: None,
+                    alone: Alone::NotReplayed,
+                });
+            }
+            End::Unfinished(why) | End::Panicked(why) => examined.give_up(why),
+        }
+        examined
+    }
+
+    /// Notes that Faultline could not continue the run, so Kafka was not stuck.
+    pub fn give_up(&mut self, why: &str) {
+        self.alarms.retain(|alarm| alarm.cause != UNFINISHED);
+        self.problem = Some(why.to_owned());
+    }
+}
+
+struct Run<'a> {
+    variant: &'a Variant,
+    steps: Vec<Step>,
+    outcome: &'a RunOutcome,
+}
+
+impl Run<'_> {
+    /// The reference model judges only a complete run, and stops at the first broken promise. One
+    /// promise is that the cluster recovers, so each of these episodes began on a healthy cluster.
+    fn judged_episodes(&self) -> Vec<&Step> {
+        if self.outcome.seen.is_none() {
+            return Vec::new();
+        }
+
+        let broken = self.outcome.violations.iter().find(|it| it.rule == Rule::BrokenPromise);
+        let end = broken.map_or(self.outcome.ended_at, |violation| violation.at);
+        let judged = self.steps.iter().skip(1).take(self.episode_at(end).unwrap_or(0));
+        judged.filter(|step| self.has_taken_effect(step)).collect()
+    }
+
+    /// A fault may find no message to drop, for example.
+    fn has_taken_effect(&self, step: &Step) -> bool {
+        let period = step.begins..step.settled;
+        self.variant.faults.iter().enumerate().all(|(index, fault)| {
+            let is_own = matches!(fault.when, When::At(at) if period.contains(&at));
+            !is_own || self.outcome.faults.iter().any(|fired| fired.index == index)
+        })
+    }
+
+    /// The first step only starts the clients, so it is no episode.
+    fn episode_at(&self, at: Time) -> Option<usize> {
+        let origin = self.outcome.timeline.began_at()?;
+        let index = self.steps.iter().rposition(|step| origin + step.begins <= at)?;
+        if index == 0 { None } else { Some(index) }
+    }
+
+    fn alarm_of(&self, finding: &Finding) -> Alarm {
+        let first = self.outcome.violations.iter().find(|violation| {
+            Damage::from(violation.rule) == finding.rule
+                && violation.ruling.class() == finding.class
+                && violation.ruling.cause() == finding.ruling.cause()
+        });
+
+        let mut cause = finding.rule.to_string();
+        if let Some(violation) = first
+            && violation.rule == Rule::BrokenPromise
+            && let Ruling::Bug(promise) = &violation.ruling
+        {
+            cause += &format!(" ({promise})");
+        }
+
+        Alarm {
+            cause,
+            detail: finding.first.clone(),
+            episode: first.and_then(|violation| self.episode_at(violation.at)),
+            known: finding.ruling.cause().map(|defect| defect.name().to_owned()),
+            alone: Alone::NotReplayed,
+        }
+    }
+}
+
+fn has_failure(step: &Step) -> bool {
+    step.has_outage() || step.changes.iter().any(|it| matches!(it, Change::ClientFailure(_)))
+}

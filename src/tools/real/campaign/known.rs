@@ -1,0 +1,77 @@
+//! Tells known findings from new ones.
+//!
+//! The judge names some defects by itself, but it does not see into Kafka's coordinators and
+//! leaders. It does see into the model's. So an alarm also gets a name if the model raises the same
+//! one in the same episode, through a known defect.
+
+use faultline_fuzz::shrink::step_alone;
+use faultline_protocol::defect::Defect;
+use faultline_report::JudgedRun;
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::Scenario;
+
+use super::alarms::{Alarm, Examined};
+
+/// Most findings are races, so the model plays an episode with so many seeds.
+const SEEDS: u64 = 10;
+
+/// The page in `docs/findings` about an exception in Kafka's logs.
+fn finding_of_exception(cause: &str) -> Option<String> {
+    let page = match cause {
+        "NoSuchElementException in ConsumerGroup.fromClassicGroup" => "upgrade-in-first-rebalance",
+        _ => return None,
+    };
+    Some(page.to_owned())
+}
+
+/// Names those alarms of a series that a known exception or the model explains.
+pub fn name_findings(series: &Scenario, alarms: &mut [Alarm]) {
+    for index in 0..alarms.len() {
+        let thrown = alarms[index].clone();
+        let Some(finding) = finding_of_exception(&thrown.cause) else { continue };
+        for alarm in alarms.iter_mut().filter(|alarm| alarm.episode == thrown.episode) {
+            // A client receives an exception of a server as this error.
+            if *alarm == thrown || alarm.detail.contains("UNKNOWN_SERVER_ERROR") {
+                alarm.known = Some(finding.clone());
+            }
+        }
+    }
+
+    for alarm in alarms.iter_mut().filter(|alarm| alarm.known.is_none()) {
+        alarm.known = finding_on_model(series, alarm).or_else(|| finding_alone(series, alarm));
+    }
+}
+
+fn finding_alone(series: &Scenario, alarm: &Alarm) -> Option<String> {
+    let alone = step_alone(series, alarm.episode?)?;
+    let moved = Alarm { episode: Some(1), ..alarm.clone() };
+    (1..=SEEDS).find_map(|seed| finding_on_model(&Scenario { seed, ..alone.clone() }, &moved))
+}
+
+fn finding_on_model(scenario: &Scenario, alarm: &Alarm) -> Option<String> {
+    let is_same = |other: &Alarm| other.cause == alarm.cause && other.episode == alarm.episode;
+    let alarms = alarms_of_model(scenario);
+    if !alarms.iter().any(is_same) {
+        return None;
+    }
+
+    let is_beside = |other: &Alarm| alarm.episode.is_some() && other.episode == alarm.episode;
+    let mut related = alarms.into_iter().filter(|other| is_same(other) || is_beside(other));
+    if let Some(name) = related.find_map(|other| other.known) {
+        return Some(name);
+    }
+
+    // A defect of the release looks like a bug to the judge, so only a run without it names it.
+    let defects = scenario.variants[0].cluster.defects;
+    let is_needed = |defect: &Defect| {
+        let mut without = scenario.clone();
+        without.variants[0].cluster.defects = defects.iter().filter(|it| it != defect).collect();
+        !alarms_of_model(&without).iter().any(is_same)
+    };
+    defects.iter().find(is_needed).map(|defect| defect.name().to_owned())
+}
+
+fn alarms_of_model(scenario: &Scenario) -> Vec<Alarm> {
+    let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
+    Examined::of(scenario, &outcome, &JudgedRun::figures(scenario, 0, &outcome), []).alarms
+}
