@@ -80,13 +80,21 @@ fn cause_of(entry: &[Line]) -> Option<String> {
     // The last exception of a stack trace has caused the others.
     let mut thrown = None;
     let mut place = None;
+    let mut has_error_code = false;
     for (_, line) in entry {
         if let Some(class) = THROWN.captures(line) {
             thrown = Some(class[1].to_owned());
             place = None;
+            has_error_code = class[0].contains("org.apache.kafka.common.errors.")
+                && &class[1] != "UnknownServerException";
         } else if let Some(frame) = FRAME.captures(line) {
             place.get_or_insert(format!("{}.{}", &frame[1], &frame[2]));
         }
+    }
+
+    // `ControllerApis` also calls it unexpected when it rejects a request with an ordinary error.
+    if has_error_code && head.contains("Unexpected error handling") {
+        return None;
     }
 
     let is_programming_error = thrown.as_ref().is_some_and(|it| PROGRAMMING_ERROR.is_match(it));

@@ -187,6 +187,13 @@ fn only_unexpected_entries_of_a_log_raise_alarms() {
 
     assert_eq!(cause(&format!("[a] ERROR Fetcher - Error for partition\n{trace}")), "");
     assert_eq!(cause("[a] ERROR Oh\n[a] INFO Not fatal\njava.lang.IllegalStateException"), "");
+
+    let thrown = |words, class| {
+        cause(&format!("[a] ERROR {words}\nCaused by: org.apache.kafka.common.errors.{class}: 7"))
+    };
+    assert_eq!(thrown("Unexpected error handling request", "StaleBrokerEpochException"), "");
+    assert_ne!(thrown("Unexpected error handling request", "UnknownServerException"), "");
+    assert_ne!(thrown("Uncaught exception", "StaleBrokerEpochException"), "");
 }
 
 #[test]
