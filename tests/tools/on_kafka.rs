@@ -6,7 +6,7 @@ use std::process::Command;
 
 use faultline_real::comparison::Bench;
 use faultline_real::nodes::Software;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::FAULTLINE;
 use crate::agreement::{PRODUCER, parse};
@@ -32,6 +32,11 @@ fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
     let json: Value = serde_json::from_str(&said).unwrap();
     let real = json["runs"].as_array().unwrap().iter().map(|run| run["real"].clone());
     (code, real.filter(|it| it["digest"].is_string()).collect())
+}
+
+/// Whether the figures agree. The decisions of a run with races can diverge by chance.
+fn has_same_outcome(real: &Value) -> bool {
+    real["agreement"] == "agrees" || real["agreement"] == "same-outcome"
 }
 
 fn breaks(real: &Value, rule: &str) -> bool {
@@ -115,7 +120,7 @@ fn share_groups_lose_and_repeat_the_same_records() {
         "share-initialized-twice",
     ] {
         let (_, runs) = real_runs("", name);
-        assert!(runs.len() == 1 && runs[0]["agreement"] == "agrees", "{name}: {runs:?}");
+        assert!(runs.len() == 1 && has_same_outcome(&runs[0]), "{name}: {runs:?}");
     }
 }
 
@@ -134,9 +139,23 @@ fn former_differences_are_gone() {
         "replaced-by-own-duplicate",
     ] {
         let (code, runs) = real_runs("", name);
-        let agree = !runs.is_empty() && runs.iter().all(|it| it["agreement"] == "agrees");
+        let agree = !runs.is_empty() && runs.iter().all(has_same_outcome);
         assert!(code == 0 && agree, "{name}: {runs:?}");
     }
+}
+
+/// FIXME: the model should measure the lag of followers with the wall clock, as Kafka does.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_step_of_the_leaders_clock_shrinks_the_isr_only_on_kafka() {
+    let (code, runs) =
+        real_runs(include_str!("../suites/kafka/leader-clock-step.toml"), "mine.toml");
+    assert_eq!(code, 0);
+    assert_eq!(runs[0]["agreement"], "same-outcome");
+
+    let divergence = &runs[0]["divergence"];
+    assert_eq!(divergence["kafka"]["isr"], json!([1]));
+    assert_eq!(divergence["model"]["isr"], json!([1, 2, 3]));
 }
 
 /// Kafka 4.1 has fixed KAFKA-19233.
@@ -150,10 +169,10 @@ fn a_scenario_fails_on_the_release_that_has_its_bug() {
         + "[expect]\n'*' = { unowned = '< 40s' }\n";
     let result = |release| {
         let (code, real) = runs_on(&format!("kafka-{release}"), &file, "mine.toml");
-        (code, real[0]["verdict"].clone(), real[0]["agreement"].clone())
+        (code, real[0]["verdict"].clone(), has_same_outcome(&real[0]))
     };
-    assert_eq!(result("4.0"), (1, "unexpected".into(), "agrees".into()));
-    assert_eq!(result("4.4"), (0, "as-expected".into(), "agrees".into()));
+    assert_eq!(result("4.0"), (1, "unexpected".into(), true));
+    assert_eq!(result("4.4"), (0, "as-expected".into(), true));
 }
 
 #[test]
@@ -192,7 +211,7 @@ fn a_planted_defect_differs() {
     let bench = Bench { software: &software, is_given: true, say: &say };
     let compare =
         |defects| bench.compare((&scenario(defects), 0), 1, &dir.path().join("real")).unwrap().0;
-    assert_eq!(compare("").agreement.to_string(), "agrees");
+    assert!(compare("").agreement.has_same_outcome());
     let planted = compare("'ack-after-leader'");
     assert!(planted.figures.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");
     assert!(planted.files.unwrap().join("seed-1/broker-1.log").exists());

@@ -119,12 +119,16 @@ pub fn html(
     };
     let player = if tabs.is_empty() { None } else { Some(render_player(tabs, opens)) };
 
+    let divergence = leading.recording.divergence.as_ref();
+    let divergence = divergence.map(|first| in_all_languages(|language| first.text(language)));
+
     let values = context! {
         scenario => first.scenario.as_str(),
         title => title(all),
         is_bilingual => true,
         answer => Value::from(
             Serde(in_all_languages(|language| Opening::of(leading, all, language)))),
+        divergence => Value::from(Serde(divergence)),
         says => first.title.as_str(),
         assumed => first.assumed.as_str(),
         claim => Expectations::of(all).sentence(),

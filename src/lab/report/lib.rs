@@ -54,10 +54,10 @@ pub use faultline_statement::words::{Language, count, list};
 pub use faultline_statement::{Confirmed, Mode};
 pub use faultline_timeline::Figure;
 pub use faultline_verdict::{
-    Application, Bug, Causes, Check, Counts, Effect, ExpectationReport, Expectations, Experiment,
-    Factor, FaultReport, JudgedRun, Obstacle, Occurrence, Outages, Remedy, RemedyKind,
-    ResultReport, SCHEMA, Settings, Total, Verdict, View, ask_for_difference, count_records,
-    produce_latency, rule_of,
+    Application, Bug, Causes, Check, Counts, Decided, Divergence, Effect, ExpectationReport,
+    Expectations, Experiment, Factor, FaultReport, JudgedRun, NextDecision, Obstacle, Occurrence,
+    Outages, Remedy, RemedyKind, ResultReport, SCHEMA, Settings, Total, Verdict, View,
+    ask_for_difference, count_records, produce_latency, rule_of,
 };
 pub use headline::{all_clear, headline, is_harmless, result, run_name, title};
 pub use html::tab;

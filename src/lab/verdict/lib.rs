@@ -15,6 +15,7 @@
 mod applications;
 mod checks;
 mod conclusion;
+mod divergence;
 mod expectations;
 mod experiment;
 mod harms;
@@ -30,6 +31,7 @@ mod settings;
 pub use applications::Application;
 pub use checks::{Checks, ViolationReport, rule_of};
 pub use conclusion::{Conclusion, Verdict};
+pub use divergence::{Decided, Divergence, NextDecision};
 pub use expectations::{Check, ExpectationReport, Expectations, Obstacle};
 pub use experiment::{
     Causes, Effect, Experiment, Factor, Limit, NextObstacle, Remedy, RemedyKind, Untried,

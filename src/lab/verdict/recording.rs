@@ -10,6 +10,8 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
 
+use crate::Divergence;
+
 /// The number of trace lines that are kept before a violation, or before a run got stuck.
 const LEADING_EVENTS_MAX: usize = 12;
 
@@ -20,6 +22,8 @@ pub struct Recording {
     pub on: Option<String>,
     /// The JVM of such a run. With the file, the seed and the release, it decides the digest.
     pub jvm: Option<String>,
+    /// The first decision of such a run that the model does not share.
+    pub divergence: Option<Divergence>,
     /// A second run with the same seed went differently, so nothing promises a replay.
     pub is_unrepeatable: bool,
     pub digest: String,
@@ -42,6 +46,7 @@ impl Recording {
         Recording {
             on: None,
             jvm: None,
+            divergence: None,
             is_unrepeatable: false,
             digest: format!("{:016x}", outcome.digest),
             event_digests: Vec::new(),

@@ -14,7 +14,9 @@ use faultline_judge::is_seen_on_kafka;
 use faultline_real::agreement::{Agreement, Figure};
 use faultline_real::comparison::{Bench, Comparison, Summary};
 use faultline_real::nodes::{Software, missing};
-use faultline_report::{Detail, JudgedRun, Report, Verdict, human, result, wrap};
+use faultline_report::{
+    Detail, Divergence, JudgedRun, Language, Report, Verdict, human, result, wrap,
+};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
 use faultline_trace::seconds;
@@ -66,7 +68,27 @@ impl Compared<'_> {
         };
         real["agreement"] = serde_json::to_value(&self.comparison.agreement)?["result"].take();
         real["not_checked"] = self.not_checked().into();
+
+        real["divergence"] = serde_json::to_value(self.divergence())?;
+        if let Some(divergence) = self.divergence() {
+            real["divergence"]["text"] = divergence.text(Language::English).into();
+        }
         Ok(real)
+    }
+
+    /// The divergence of the real run that is reported, or else that of another one.
+    fn divergence(&self) -> Option<&Divergence> {
+        let own = self.real.as_ref()?.recording.divergence.as_ref();
+        own.or(self.comparison.divergences.first())
+    }
+
+    /// The first divergence and the conclusion, as paragraphs for the terminal.
+    fn ending(&self, name: &str) -> String {
+        let mut text = String::new();
+        if let Some(divergence) = self.divergence() {
+            text += &paragraph(&divergence.text(stdout_look().language));
+        }
+        text + &paragraph(&self.conclusion(name))
     }
 
     /// What Kafka did, what the model did, and whether they agree.
@@ -85,6 +107,9 @@ impl Compared<'_> {
         let on_kafka = result(real);
         let on_model = result(&self.model);
         let mut both = format!("{title}. On {name}{seed}: {on_kafka}. On the model: {on_model}.");
+        if let Some(ranges) = self.comparison.ranges() {
+            both += &format!(" {ranges}");
+        }
         for (side, report) in [(name, real), ("the model", &self.model)] {
             if report.conclusion.verdict != Verdict::AsExpected
                 && let Some(problem) = report.conclusion.problems.first()
@@ -107,6 +132,12 @@ impl Compared<'_> {
             (Agreement::Agrees, seeds) => {
                 format!("{both} They agree over {seeds} seeds, but not on each.")
             }
+            (Agreement::SameOutcome, 1) => {
+                format!("{both}{hidden} Result: same outcome, other decisions.")
+            }
+            (Agreement::SameOutcome, seeds) => {
+                format!("{both}{hidden} Result of {seeds} seeds: same outcome, other decisions.")
+            }
             (Agreement::Differs { differences }, _) => {
                 format!("{both}{hidden} They differ in `{}`.", differences.join("`, `"))
             }
@@ -114,14 +145,17 @@ impl Compared<'_> {
         }
     }
 
-    /// The expectations, and the rules that the model breaks, which cannot be seen on Kafka.
+    /// The expectations, and the rules that the model breaks, which cannot be seen on Kafka. Also
+    /// the decisions that cannot be compared.
     fn not_checked(&self) -> Vec<String> {
         let broken =
             self.model.checks.findings.iter().filter(|finding| finding.ruling.severity().is_some());
         let broken =
             broken.map(|finding| finding.rule.to_string()).filter(|rule| !is_seen_on_kafka(rule));
         let expected = self.real.iter().flat_map(|report| report.conclusion.not_observed.clone());
-        Vec::from_iter(BTreeSet::from_iter(broken.chain(expected)))
+        let unplaced =
+            self.comparison.unplaced.iter().map(|topic| format!("new partitions of {topic}"));
+        Vec::from_iter(BTreeSet::from_iter(broken.chain(expected).chain(unplaced)))
     }
 }
 
@@ -147,7 +181,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<Exit> {
         RunFormat::Human => {
             let one = |compared: &Compared<'_>| {
                 compared.comparison.details(&software.name(), Figure::differs)
-                    + &paragraph(&compared.conclusion(&software.name()))
+                    + &compared.ending(&software.name())
             };
             done.iter().map(one).collect::<String>()
                 + &format!("\nThe model and {}: {}\n", software.name(), summary.text())
@@ -155,7 +189,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<Exit> {
     })?;
 
     let exits = done.iter().map(|compared| match compared.comparison.agreement {
-        Agreement::Agrees => Exit::of_runs(&compared.reports()),
+        Agreement::Agrees | Agreement::SameOutcome => Exit::of_runs(&compared.reports()),
         Agreement::Differs { .. } => Exit::Unexpected,
         Agreement::Incomparable { .. } if compared.real.is_some() => Exit::Broken,
         Agreement::Incomparable { .. } if summary.incomparable == done.len() => Exit::Usage,
@@ -253,7 +287,7 @@ fn answer(args: &RunArgs, done: &[Compared<'_>], software: &Software) -> String 
     if !text.is_empty() {
         text.push('\n');
     }
-    text + &done.iter().map(|compared| paragraph(&compared.conclusion(&name))).collect::<String>()
+    text + &done.iter().map(|compared| compared.ending(&name)).collect::<String>()
 }
 
 fn json(done: &[Compared<'_>], summary: Summary) -> anyhow::Result<String> {
@@ -264,8 +298,13 @@ fn json(done: &[Compared<'_>], summary: Summary) -> anyhow::Result<String> {
         json["runs"][index]["real"] = compared.json()?;
     }
     json["comparisons"] = serde_json::to_value(done)?;
-    let Summary { agree, differ, incomparable } = summary;
-    for (key, count) in [("agree", agree), ("differ", differ), ("incomparable", incomparable)] {
+    let Summary { agree, same_outcome, differ, incomparable } = summary;
+    for (key, count) in [
+        ("agree", agree),
+        ("same_outcome", same_outcome),
+        ("differ", differ),
+        ("incomparable", incomparable),
+    ] {
         json["summary"][key] = count.into();
     }
     Ok(to_json(&json)?)
@@ -287,10 +326,12 @@ fn test_case(compared: &Compared<'_>, name: &str) -> TestCase {
     let Compared { variant, comparison, .. } = compared;
     let reports = &compared.reports();
     let mut status = match comparison.agreement {
-        Agreement::Agrees if Exit::of_runs(reports) == Exit::AsExpected => {
+        Agreement::Agrees | Agreement::SameOutcome
+            if Exit::of_runs(reports) == Exit::AsExpected =>
+        {
             TestCaseStatus::success()
         }
-        Agreement::Agrees | Agreement::Differs { .. } => {
+        Agreement::Agrees | Agreement::SameOutcome | Agreement::Differs { .. } => {
             TestCaseStatus::non_success(NonSuccessKind::Failure)
         }
         Agreement::Incomparable { .. } if compared.real.is_some() => {
@@ -304,6 +345,7 @@ fn test_case(compared: &Compared<'_>, name: &str) -> TestCase {
     status.set_message(messages.join("; "));
 
     let mut case = TestCase::new(variant.as_str(), status);
-    case.set_system_out(comparison.details(name, |_| true));
+    let divergence = compared.divergence().map(|first| first.text(Language::English));
+    case.set_system_out(comparison.details(name, |_| true) + &divergence.unwrap_or_default());
     case
 }

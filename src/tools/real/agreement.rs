@@ -225,6 +225,9 @@ pub struct Figure {
     pub kind: Kind,
     /// It follows from rules, so it has no tolerance.
     pub is_exact: bool,
+    /// Zero is far from it, because the scenario is meant to show it.
+    #[serde(skip)]
+    pub is_required: bool,
     /// The range of the simulated seeds.
     pub least: u64,
     pub most: u64,
@@ -238,6 +241,10 @@ impl Figure {
     /// Whether a real value is outside the simulated range and its tolerance.
     fn is_far(&self, value: u64) -> bool {
         let Figure { least, most, tolerance, .. } = *self;
+        if self.is_required && value == 0 {
+            return true;
+        }
+
         let widened = |[below, above]: [u64; 2], slack: u64| {
             ((least - least * below / 100).saturating_sub(slack), most + most * above / 100 + slack)
         };
@@ -257,20 +264,19 @@ impl Figure {
         !(low..=high).contains(&value)
     }
 
-    /// Whether the real runs so far speak against the simulation.
+    /// Whether the real runs so far speak against the simulation. An error that was only retried
+    /// never does, because no application sees it.
     pub fn is_in_doubt(&self) -> bool {
+        if self.is_retry() {
+            return false;
+        }
+
         let mut real = self.real.iter();
         if self.is_exact {
             real.any(|value| self.is_far(*value))
         } else {
             real.all(|value| self.is_far(*value))
         }
-    }
-
-    /// Makes zero far from this figure, because the scenario is meant to show it.
-    pub fn require(&mut self) {
-        self.least = self.least.max(1);
-        self.most = self.most.max(1);
     }
 
     /// Whether it is an error that a producer has retried.
@@ -325,7 +331,7 @@ pub fn figures(
         let is_exact =
             is_news || kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
         let real = real.iter().map(value).collect();
-        Figure { name, kind, is_exact, least, most, real, tolerance }
+        Figure { name, kind, is_exact, is_required: false, least, most, real, tolerance }
     };
     names.into_iter().map(figure).collect()
 }
@@ -347,8 +353,14 @@ fn is_calm(scenario: &Scenario, variant: usize) -> bool {
 #[serde(rename_all = "kebab-case", tag = "result")]
 pub enum Agreement {
     Agrees,
-    Differs { differences: Vec<String> },
-    Incomparable { reason: String },
+    /// The figures agree, but Kafka made a decision that no seed of the model made.
+    SameOutcome,
+    Differs {
+        differences: Vec<String>,
+    },
+    Incomparable {
+        reason: String,
+    },
 }
 
 impl Agreement {
@@ -363,6 +375,11 @@ impl Agreement {
         if figures.iter().any(Figure::is_in_doubt) { None } else { Some(Agreement::Agrees) }
     }
 
+    /// Whether the figures agree, whatever the decisions were.
+    pub fn has_same_outcome(&self) -> bool {
+        matches!(self, Agreement::Agrees | Agreement::SameOutcome)
+    }
+
     pub fn differs(&self) -> bool {
         matches!(self, Agreement::Differs { .. })
     }
@@ -372,6 +389,7 @@ impl fmt::Display for Agreement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Agreement::Agrees => f.write_str("agrees"),
+            Agreement::SameOutcome => f.write_str("has the same outcome, with other decisions"),
             Agreement::Differs { differences } => {
                 write!(f, "differs in `{}`", differences.join("`, `"))
             }
@@ -444,6 +462,18 @@ mod tests {
                 .is_some_and(|agreement| agreement.differs())
         );
         assert_eq!(result(&excused, &[broken]), Some(Agreement::Agrees));
+    }
+
+    #[test]
+    fn an_error_that_was_only_retried_needs_no_further_real_run() {
+        let scenario = faultline_scenario::parse("mine", "", CALM).expect("it is valid");
+        let result = |what: &str| {
+            let mut real = Seen::default();
+            real.set(Kind::Error, format!("{what}: NOT_LEADER_OR_FOLLOWER"), 1);
+            Agreement::of(&figures(&scenario, 0, &[Seen::default()], &[real], Tolerance::OF_SEEDS))
+        };
+        assert_eq!(result(RETRIED), Some(Agreement::Agrees));
+        assert_eq!(result("send ends"), None);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Plays a scenario on Apache Kafka and on the model, with as many seeds as [`agreement`] needs for
 //! a result.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,15 +10,18 @@ use std::{fs, io};
 use faultline_judge::{Ruling, RunOutcome};
 use faultline_report::files::{self, Keep, Kept};
 use faultline_report::page::Packing;
-use faultline_report::{JudgedRun, Verdict};
+use faultline_report::{Divergence, JudgedRun, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
-use crate::agreement::{self, Agreement, Figure, REAL_RUNS, Seen, Tolerance};
-use crate::nodes::{Played, Software, imitate, play};
+use crate::agreement::{self, Agreement, Figure, Kind, REAL_RUNS, Seen, Tolerance};
+use crate::decisions::Decisions;
+use crate::nodes::{Placement, Played, Software, imitate, placement, play};
 
-/// The number of seeds of the model whose range the real runs are compared with.
+/// The number of seeds of the model whose range the real runs are compared with. A further real
+/// run can add as many, if it places the replicas differently.
 pub const SEEDS: usize = 20;
 
 /// Each seed of the model idles this much longer before its workloads. Together they cover ten
@@ -41,6 +45,10 @@ pub struct Comparison {
     #[serde(flatten)]
     pub agreement: Agreement,
     pub figures: Vec<Figure>,
+    /// The first divergence of each real run that has one.
+    pub divergences: Vec<Divergence>,
+    /// The topics with new partitions that Kafka placed at random, so that they were not compared.
+    pub unplaced: Vec<String>,
     /// The numbers of seeds on the model and on Kafka.
     pub seeds: usize,
     pub real_runs: usize,
@@ -51,7 +59,39 @@ pub struct Comparison {
 impl Comparison {
     pub fn impossible(reason: String) -> Comparison {
         let agreement = Agreement::Incomparable { reason };
-        Comparison { agreement, figures: Vec::new(), seeds: 0, real_runs: 0, files: None }
+        Comparison {
+            agreement,
+            figures: Vec::new(),
+            divergences: Vec::new(),
+            unplaced: Vec::new(),
+            seeds: 0,
+            real_runs: 0,
+            files: None,
+        }
+    }
+
+    /// A sentence with the model's range of each harm that depends on the seed, or that differs.
+    pub fn ranges(&self) -> Option<String> {
+        let is_harm = |figure: &Figure| match figure.kind {
+            Kind::Count => figure.name != "acked",
+            Kind::Millis => ["longest pause", "stall"].contains(&figure.name.as_str()),
+            Kind::Fatal => true,
+            Kind::Error => figure.name.starts_with("broken"),
+        };
+
+        let mut ranges = Vec::new();
+        for figure in &self.figures {
+            let is_constant = figure.real.iter().chain([&figure.least, &figure.most]).all_equal();
+            if figure.differs() || (is_harm(figure) && !is_constant) {
+                let [range, _] = figure.cells();
+                ranges.push(format!("`{}` {range}", figure.name));
+            }
+        }
+
+        if ranges.is_empty() {
+            return None;
+        }
+        Some(format!("The model's range over {} seeds: {}.", self.seeds, ranges.join(", ")))
     }
 
     /// The figures that `is_shown` accepts, as a table. `name` is that of the real software.
@@ -82,6 +122,7 @@ impl Comparison {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Summary {
     pub agree: usize,
+    pub same_outcome: usize,
     pub differ: usize,
     pub incomparable: usize,
 }
@@ -92,6 +133,7 @@ impl Summary {
         for comparison in comparisons {
             *match comparison.agreement {
                 Agreement::Agrees => &mut summary.agree,
+                Agreement::SameOutcome => &mut summary.same_outcome,
                 Agreement::Differs { .. } => &mut summary.differ,
                 Agreement::Incomparable { .. } => &mut summary.incomparable,
             } += 1;
@@ -101,8 +143,8 @@ impl Summary {
 
     pub fn text(self) -> String {
         format!(
-            "{} agree, {} differ, {} cannot be compared",
-            self.agree, self.differ, self.incomparable
+            "{} agree, {} have only the same outcome, {} differ, {} cannot be compared",
+            self.agree, self.same_outcome, self.differ, self.incomparable
         )
     }
 }
@@ -119,15 +161,15 @@ impl Bench<'_> {
         let _ = fs::remove_dir_all(directory);
 
         let first = run_one(scenario, variant, seed, RunOptions::default());
-        let mut reports = Vec::new();
-        let play = |seed| {
-            let (report, played) = self.play((scenario, variant), directory, seed)?;
-            let seen = match (played.failure(), played.outcome.timeline.began_at()) {
-                (None, Some(_)) => Ok(Seen::of(&report, &played.outcome)),
+        let mut runs = Vec::new();
+        let play = |ordinary: &RunOutcome| {
+            let (report, played) = self.play((scenario, variant), directory, ordinary.seed)?;
+            let measured = match (played.failure(), played.outcome.timeline.began_at()) {
+                (None, Some(_)) => Ok(Measured::of(scenario, variant, &played.outcome)),
                 _ => Err(report.conclusion.problems.join(". ")),
             };
-            reports.push(report);
-            Ok(seen)
+            runs.push((report, played));
+            Ok(measured)
         };
         let sides = Sides {
             scenario,
@@ -137,6 +179,16 @@ impl Bench<'_> {
             sees_retries: !self.software.has_java_client,
         };
         let mut comparison = sides.decide(play, self.say)?;
+
+        let mut reports = Vec::new();
+        for (mut report, played) in runs {
+            let divergence = comparison.divergences.iter().find(|first| first.seed == report.seed);
+            if let Some(divergence) = divergence {
+                report.recording.divergence = Some(divergence.clone());
+                save(&mut report, &played, directory)?;
+            }
+            reports.push(report);
+        }
 
         // A witness is reported with the first seed that shows it on Kafka.
         let own = seen(scenario, variant, &first);
@@ -154,7 +206,7 @@ impl Bench<'_> {
                 || report.checks.findings.iter().any(|finding| is_open(&finding.ruling))
         };
         if self.is_given
-            || comparison.agreement != Agreement::Agrees
+            || !comparison.agreement.has_same_outcome()
             || reports.iter().any(shows_finding)
         {
             comparison.files = Some(directory.to_owned());
@@ -180,21 +232,43 @@ impl Bench<'_> {
         );
 
         let outcome = &played.outcome;
-        let directory = directory.join(format!("seed-{seed}"));
-        let mut reports = [JudgedRun::on_kafka(scenario, variant, outcome, self.software.name())];
-        reports[0].recording.jvm = Some(self.software.kafka.jvm.clone());
-        let kept = Kept::of(&reports[0], outcome, Keep { trace: true, history: true })?;
-        files::write(
-            &directory,
-            &mut reports,
-            vec![(0, kept)],
-            files::UNLISTED,
-            Packing::Standalone,
-        )?;
-        played.write_logs(&directory)?;
-        let [report] = reports;
+        let mut report = JudgedRun::on_kafka(scenario, variant, outcome, self.software.name());
+        report.recording.jvm = Some(self.software.kafka.jvm.clone());
+        save(&mut report, &played, directory)?;
         Ok((report, played))
     }
+}
+
+/// Writes the files of a real run into its own folder in `directory`.
+fn save(report: &mut JudgedRun, played: &Played, directory: &Path) -> io::Result<()> {
+    let directory = directory.join(format!("seed-{}", report.seed));
+    let kept = Kept::of(report, &played.outcome, Keep { trace: true, history: true })?;
+    let reports = std::slice::from_mut(report);
+    files::write(&directory, reports, vec![(0, kept)], files::UNLISTED, Packing::Standalone)?;
+    played.write_logs(&directory)
+}
+
+/// All that is compared of one run.
+#[derive(Clone)]
+struct Measured {
+    seen: Seen,
+    decisions: Decisions,
+}
+
+impl Measured {
+    fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Measured {
+        let decisions = Decisions::of(&scenario.variants[variant], outcome);
+        Measured { seen: seen(scenario, variant, outcome), decisions }
+    }
+}
+
+/// The runs that a comparison has made so far.
+#[derive(Default)]
+struct Runs {
+    real: Vec<Seen>,
+    simulated: Vec<Seen>,
+    /// The decisions of the simulated runs. Only those with a real run's replicas can match it.
+    decisions: BTreeMap<Placement, Vec<Decisions>>,
 }
 
 /// A variant that is being compared.
@@ -210,72 +284,97 @@ struct Sides<'a> {
 }
 
 impl Sides<'_> {
-    /// Makes runs on both sides until there is a result. `play` makes the real run of a seed, and
-    /// fails with a reason if no cluster came up.
+    /// Makes runs on both sides until there is a result. `play` makes the real run for an ordinary
+    /// run of the model, and fails with a reason if no cluster came up.
     fn decide(
         &self,
-        mut play: impl FnMut(u64) -> io::Result<Result<Seen, String>>,
+        mut play: impl FnMut(&RunOutcome) -> io::Result<Result<Measured, String>>,
         say: &dyn Fn(&str),
     ) -> io::Result<Comparison> {
-        let Sides { scenario, variant, first, is_given, sees_retries } = *self;
-        // The ordinary run is what the user has seen, so it belongs to the model's range.
-        let own = if is_given { Some(seen(scenario, variant, first)) } else { None };
-        let figures = |simulated: &[Seen], real: &[Seen]| {
-            let mut figures =
-                agreement::figures(scenario, variant, simulated, real, Tolerance::OF_SEEDS);
-            figures.retain(|figure| sees_retries || !figure.is_retry());
-            for figure in &mut figures {
-                if own.as_ref().is_some_and(|own| own.is_witness_of(figure)) {
-                    figure.require();
-                }
-            }
-            figures
-        };
+        let mut runs = Runs::default();
+        if self.is_given {
+            // The ordinary run is what the user has seen, so it belongs to the model's range.
+            let own = Measured::of(self.scenario, self.variant, self.first);
+            runs.simulated.push(own.seen);
+            runs.decisions.insert(placement(self.first), vec![own.decisions]);
+        }
 
-        let mut simulated = Vec::from_iter(own.clone());
-        let mut real = Vec::new();
         let mut result = Comparison::impossible(String::new());
         result.agreement = loop {
-            match play(first.seed.wrapping_add(real.len() as u64))? {
-                Ok(seen) => real.push(seen),
+            let seed = self.first.seed.wrapping_add(runs.real.len() as u64);
+            let ordinary = run_one(self.scenario, self.variant, seed, RunOptions::default());
+            let real = match play(&ordinary)? {
+                Ok(real) => real,
                 Err(problem) => {
                     break Agreement::Incomparable { reason: format!("the run {problem}") };
                 }
-            }
+            };
+            runs.real.push(real.seen);
+            self.simulate(&mut runs, &ordinary, &real.decisions);
 
-            loop {
-                result.figures = figures(&simulated, &real);
-                let wants_more = is_given
-                    || simulated.is_empty()
-                    || result.figures.iter().any(Figure::is_in_doubt);
-                if simulated.len() == SEEDS || !wants_more {
-                    break;
-                }
-
-                let number = simulated.len() as u32;
-                let seed = first.seed.wrapping_add(number.into());
-                simulated.push(seen(
-                    scenario,
-                    variant,
-                    &imitate((scenario, variant), first, seed, IDLE_STEP * number),
-                ));
-            }
-
+            let model = &runs.decisions[&placement(&ordinary)];
+            result.divergences.extend(real.decisions.divergence(model));
+            result.unplaced.extend(real.decisions.unplaced(model));
+            result.figures = self.figures(&runs);
             if let Some(agreement) = Agreement::of(&result.figures) {
                 break agreement;
             }
-            let open = result
-                .figures
-                .iter()
-                .filter(|figure| figure.is_in_doubt())
-                .map(|figure| figure.name.as_str());
+
+            let open = result.figures.iter().filter(|figure| figure.is_in_doubt());
+            let names = open.map(|figure| &figure.name).join(", ");
             say(&format!(
-                "far from the model on {} of {REAL_RUNS} seeds: {}",
-                real.len(),
-                Vec::from_iter(open).join(", ")
+                "far from the model on {} of {REAL_RUNS} seeds: {names}",
+                runs.real.len()
             ));
         };
-        Ok(Comparison { seeds: simulated.len(), real_runs: real.len().max(1), ..result })
+
+        if result.agreement == Agreement::Agrees && !result.divergences.is_empty() {
+            result.agreement = Agreement::SameOutcome;
+        }
+        result.unplaced.sort();
+        result.unplaced.dedup();
+        Ok(Comparison { seeds: runs.simulated.len(), real_runs: runs.real.len().max(1), ..result })
+    }
+
+    /// Adds seeds of the model with the replicas of the `ordinary` run, until they cover the
+    /// figures and the `real` decisions, or until there are [`SEEDS`] of them.
+    fn simulate(&self, runs: &mut Runs, ordinary: &RunOutcome, real: &Decisions) {
+        let placement = placement(ordinary);
+        let mut model = runs.decisions.remove(&placement).unwrap_or_default();
+
+        while model.len() < SEEDS {
+            let wants_more = (self.is_given && runs.simulated.len() < SEEDS)
+                || model.is_empty()
+                || real.divergence(&model).is_some()
+                || !real.unplaced(&model).is_empty()
+                || self.figures(runs).iter().any(Figure::is_in_doubt);
+            if !wants_more {
+                break;
+            }
+
+            let number = model.len() as u32;
+            let seed = self.first.seed.wrapping_add(number.into());
+            let outcome =
+                imitate((self.scenario, self.variant), ordinary, seed, IDLE_STEP * number);
+            let measured = Measured::of(self.scenario, self.variant, &outcome);
+            runs.simulated.push(measured.seen);
+            model.push(measured.decisions);
+        }
+        runs.decisions.insert(placement, model);
+    }
+
+    fn figures(&self, Runs { real, simulated, .. }: &Runs) -> Vec<Figure> {
+        let mut figures =
+            agreement::figures(self.scenario, self.variant, simulated, real, Tolerance::OF_SEEDS);
+        figures.retain(|figure| self.sees_retries || !figure.is_retry());
+
+        if self.is_given {
+            let own = &simulated[0];
+            for figure in &mut figures {
+                figure.is_required = own.is_witness_of(figure);
+            }
+        }
+        figures
     }
 }
 
@@ -286,6 +385,7 @@ pub(crate) fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) ->
 
 #[cfg(test)]
 mod tests {
+    use faultline_report::{Decided, Language};
     use faultline_timeline::Figure::Lost;
 
     use super::*;
@@ -298,7 +398,11 @@ mod tests {
 
     /// Runs of the scenario `real` stand in for those on Kafka.
     fn decided(model: &Scenario, seed: u64, real: &Scenario, is_given: bool) -> Comparison {
-        let play = |seed| Ok(Ok(seen(real, 0, &run_one(real, 0, seed, RunOptions::default()))));
+        let play = |ordinary: &RunOutcome| {
+            // Kafka draws other delays than any seed with which it is compared.
+            let outcome = imitate((real, 0), ordinary, ordinary.seed + 1_000, Duration::ZERO);
+            Ok(Ok(Measured::of(real, 0, &outcome)))
+        };
         let sides = Sides {
             scenario: model,
             variant: 0,
@@ -350,6 +454,75 @@ mod tests {
     }
 
     #[test]
+    fn a_short_change_of_the_isr_on_either_side_is_only_the_same_outcome() {
+        let with = |lag_ms: u32| {
+            scenario(&format!(
+                "acks = '1'\nrecords = 60\nrate = 20\n[[fault]]\nat = '1s'\ndo = 'pause'\n\
+                 target = 'follower(orders-0)'\nfor = '1s'\n\
+                 [cluster.config]\n'replica.lag.time.max.ms' = {lag_ms}"
+            ))
+        };
+        let steady = with(30_000);
+        let shrinking = with(500);
+
+        for seed in 1..=3 {
+            assert_eq!(decided(&shrinking, seed, &shrinking, false).agreement, Agreement::Agrees);
+
+            let on_kafka = decided(&steady, seed, &shrinking, false);
+            let on_model = decided(&shrinking, seed, &steady, false);
+            assert_eq!(on_kafka.divergences[0].model.at_ms, None);
+            assert_eq!(on_model.divergences[0].kafka.at_ms, None);
+
+            for comparison in [on_kafka, on_model] {
+                assert_eq!(comparison.agreement, Agreement::SameOutcome);
+                assert_eq!(comparison.real_runs, 1);
+
+                let first = &comparison.divergences[0];
+                assert!((1_400..2_000).contains(&first.at_ms), "{first:?}");
+                for text in Language::ALL.map(|language| first.text(language)) {
+                    assert!(text.contains("ISR [1, 2, 3]") && !text.contains('{'), "{text}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_member_that_is_removed_on_only_one_side_is_a_divergence() {
+        let with = |protocol: &str, pause: &str| {
+            let member = format!(
+                "[[workload]]\nkind = 'consume'\ntopic = 'idle'\ngroup = 'billing'\n\
+                 config = {{ 'group.protocol' = '{protocol}' }}\n"
+            );
+            scenario(&format!(
+                "acks = 'all'\nrecords = 80\nrate = 1\n{}\
+                 [[topic]]\nname = 'idle'\npartitions = 6\nreplication-factor = 1\n\
+                 [[fault]]\nat = '1s'\ndo = 'pause'\ntarget = 'client(consumer-2)'\n\
+                 for = '{pause}'",
+                member.repeat(3)
+            ))
+        };
+
+        for protocol in ["classic", "consumer"] {
+            let removing = with(protocol, "60s");
+            assert_eq!(decided(&removing, 1, &removing, false).divergences, []);
+
+            let comparison = decided(&with(protocol, "1s"), 1, &removing, false);
+            let members = vec!["consumer-1".to_owned(), "consumer-3".to_owned()];
+            assert_eq!(comparison.divergences[0].kafka.state, Decided::Group { members });
+        }
+    }
+
+    #[test]
+    fn every_seed_of_the_model_has_the_replicas_of_the_real_run() {
+        let scenario = scenario("acks = 'all'\nrecords = 1\n[cluster]\nbrokers = 5");
+        let ordinary = run_one(&scenario, 0, 1, RunOptions::default());
+        for seed in 2..10 {
+            let imitated = imitate((&scenario, 0), &ordinary, seed, Duration::ZERO);
+            assert_eq!(placement(&imitated), placement(&ordinary));
+        }
+    }
+
+    #[test]
     fn a_loss_that_only_the_model_has_is_no_agreement_although_other_seeds_lose_nothing() {
         let with = |acks| {
             scenario(&format!(
@@ -368,7 +541,9 @@ mod tests {
         };
         let seed = (1..100).find(loses).expect("a crash sometimes loses a record");
         let is_lost = |figure: &Figure| figure.name == Lost.name() && figure.differs();
-        assert!(decided(&lucky, seed, &safe, true).figures.iter().any(is_lost));
+        let given = decided(&lucky, seed, &safe, true);
+        assert!(given.figures.iter().any(is_lost));
+        assert!(given.ranges().is_some_and(|ranges| ranges.contains("`lost` 0 to ")), "{given:?}");
         assert!(!decided(&lucky, seed, &safe, false).figures.iter().any(is_lost));
     }
 }

@@ -8,9 +8,11 @@
 //! For example, `faultline run --on kafka` gives a scenario to a [`comparison::Bench`]. The bench
 //! plays one seed on Kafka, and several on the model. Each [`agreement::Figure`], such as the
 //! number of lost records, then has a real value and the model's range. While a figure is in
-//! doubt, Kafka plays another seed. The result is an [`agreement::Agreement`].
+//! doubt, Kafka plays another seed. `decisions` then compares the sequences of leaders, ISRs and
+//! members. The result is an [`agreement::Agreement`].
 
 pub mod agreement;
 pub mod campaign;
 pub mod comparison;
+mod decisions;
 pub mod nodes;

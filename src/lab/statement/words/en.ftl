@@ -779,3 +779,15 @@ mirror = {$act ->
     [target-lost] A check{$at} found that the target had lost committed records of {$partition}
    *[held] The final read of the target returned offset {$to} of {$partition}{$at}
     }.
+
+# The first decision in which Kafka and the model differ.
+divergence = The decisions of seed {$seed} first diverge in {$name}. Kafka {$on_kafka}.
+    The model {$on_model}.
+divergence-next = had {$text} from {$at_ms} on
+divergence-kept = still had {$text} at the end
+divergence-absent = no assignment
+divergence-partition = {$leader ->
+    [null] no leader
+   *[other] leader {$leader}
+    }, ISR {$isr} and ELR {$elr}
+divergence-group = the partitions assigned to {$members}

@@ -706,3 +706,14 @@ mirror = {$at}{$act ->
     [target-lost] 检查发现目标集群丢失过 {$partition} 中已提交的消息
    *[held] 最后读取目标集群时读到了 {$partition} 的 offset {$to}
     }。
+
+# The first decision in which Kafka and the model differ.
+divergence = 种子 {$seed} 的决策最先在 {$name} 上出现分歧。Kafka {$on_kafka}。模型{$on_model}。
+divergence-next = 从 {$at_ms}起变为：{$text}
+divergence-kept = 直到结束仍是：{$text}
+divergence-absent = 没有分配
+divergence-partition = {$leader ->
+    [null] 没有 Leader
+   *[other] Leader {$leader}
+    }，ISR {$isr}，ELR {$elr}
+divergence-group = 分区分配给 {$members}

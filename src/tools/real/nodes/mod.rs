@@ -160,16 +160,28 @@ pub fn play(
     Played { outcome, left: std::mem::take(&mut lock(&left)) }
 }
 
-/// Simulates a variant with the start that [`play`] gives it. The cluster is idle for `idle`
-/// longer, so that the workloads meet its periodic timers in another phase.
+/// Simulates a variant with the start and the replicas that [`play`] gives it. The cluster is idle
+/// for `idle` longer, so that the workloads meet its periodic timers in another phase.
 pub fn imitate(
     (scenario, variant): (&Scenario, usize),
     simulated: &RunOutcome,
     seed: u64,
     idle: Duration,
 ) -> RunOutcome {
-    let prelude = prelude(&scenario.variants[variant], &placement(simulated), idle);
-    run_one(scenario, variant, seed, RunOptions { prelude: Some(prelude), ..RunOptions::default() })
+    let placement = placement(simulated);
+    let prelude = prelude(&scenario.variants[variant], &placement, idle);
+
+    let mut placed = scenario.clone();
+    for topic in &mut placed.variants[variant].topics {
+        let ids = |replicas: &Vec<BrokerId>| replicas.iter().map(|id| id.0 as u32).collect();
+        topic.replicas = replicas_of(topic, &placement).iter().map(ids).collect();
+    }
+    run_one(&placed, variant, seed, RunOptions { prelude: Some(prelude), ..RunOptions::default() })
+}
+
+fn replicas_of(topic: &Topic, placement: &Placement) -> Vec<Vec<BrokerId>> {
+    let replicas = |index| placement.get(&TopicPartition::new(&topic.name, index)).cloned();
+    (0..topic.partitions).filter_map(replicas).collect()
 }
 
 /// The steps before the workloads begin. The internal topics are created first, because only then
@@ -195,12 +207,12 @@ fn prelude(variant: &Variant, placement: &Placement, idle: Duration) -> Prelude 
     Prelude { internal_topics, idle: SETTLING + idle }
 }
 
-type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
+pub(crate) type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
 
 /// The first replicas of each partition in a simulated run. Kafka would place them at random, and
 /// then a fault of `broker(1)` would not hit the role that the scenario means. A topic that was
 /// created after the first fault is left to Kafka.
-fn placement(simulated: &RunOutcome) -> Placement {
+pub(crate) fn placement(simulated: &RunOutcome) -> Placement {
     let mut placement = Placement::new();
     let first_fault = simulated
         .faults
@@ -377,9 +389,7 @@ impl RealNodes for Nodes {
     }
 
     fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {
-        let replicas =
-            |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
-        (0..topic.partitions).filter_map(replicas).collect()
+        replicas_of(topic, &self.placement)
     }
 
     fn failure(&self) -> Option<String> {
