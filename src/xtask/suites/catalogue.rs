@@ -402,6 +402,12 @@ const KAFKA: &[Suite] = &[
         ],
     },
     Suite {
+        name: "kafka-decisions",
+        about: "plays the scenarios that reports/decisions.md still lacks, and writes that table",
+        needs: &["mvn", "python3"],
+        steps: &["tests/suites/kafka/decisions $FAULTLINE 10"],
+    },
+    Suite {
         name: "kafka-mirror",
         about: "a failover costs the same with MirrorMaker 2 as with the simulated mirror",
         needs: &["mvn"],
