@@ -122,6 +122,8 @@ const SIMULATOR: &[Suite] = &[
             "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=1 \
              cargo test --release --quiet --lib --bin xtask -- --include-ignored \
              --skip catalogue_tests::",
+            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=1 cargo test --release --quiet --lib \
+             -p faultline-tools -p invoices -p faultline-real -- observer_tests::",
         ],
     },
     Suite {

@@ -19,7 +19,7 @@ use super::page_cache::is_playable;
 /// …", or `None` if the variant can run.
 pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Option<String> {
     let point = &scenario.variants[variant];
-    let by_faults = point.faults.iter().find_map(|fault| missing_for(fault, point));
+    let by_faults = point.faults.iter().find_map(missing_for);
     let by_client = || if software.has_java_client { missing_in_java_client(point) } else { None };
     by_faults
         .or_else(by_client)
@@ -55,14 +55,12 @@ fn missing_in_java_client(variant: &Variant) -> Option<String> {
     Some(format!("`client = \"{}\"`: another library than the Java client", other.name))
 }
 
-fn missing_for(fault: &Fault, variant: &Variant) -> Option<String> {
+pub(super) fn missing_for(fault: &Fault) -> Option<String> {
     let action = &fault.action;
-    let cluster = &variant.cluster;
-    let hits_only_brokers = !cluster.is_combined
-        && matches!(
-            fault.target,
-            Some(Target::Broker(_) | Target::Brokers | Target::Leader(_) | Target::Follower(..))
-        );
+    let hits_only_brokers = matches!(
+        fault.target,
+        Some(Target::Broker(_) | Target::Brokers | Target::Leader(_) | Target::Follower(..))
+    );
     let is_whole = |survival| matches!(survival, Survival::Nothing | Survival::Everything);
 
     match action {
@@ -93,12 +91,14 @@ fn missing_for(fault: &Fault, variant: &Variant) -> Option<String> {
     }
 }
 
-fn missing_in_cluster(variant: &Variant) -> Option<String> {
+pub(super) fn missing_in_cluster(variant: &Variant) -> Option<String> {
     let config = &variant.cluster.config;
     let need = if let Some(program) = variant.workloads.iter().find_map(Workload::rust_program) {
         return Some(format!("the program `{program}`, which only a test in Rust can run"));
     } else if variant.mirror.is_some() {
         "`[mirror]`: a second cluster, which only the model has"
+    } else if variant.cluster.is_combined {
+        "`combined = true`: a broker and a controller in one JVM"
     } else if variant.cluster.disk_bytes.is_some() {
         "a simulated disk for `disk-bytes`"
     } else if config.kraft_version > 0 {
@@ -125,4 +125,17 @@ fn missing_defects(software: &Software, scenario: &Scenario, variant: &Variant) 
     } else {
         format!("a Kafka without the defect `{different}`")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn combined_roles_are_not_played_as_separate_processes() {
+        let text = include_str!("../../../../scenarios/controller/combined-nodes.toml");
+        let scenario = faultline_scenario::parse("combined-nodes", "", text).unwrap();
+        let need = missing_in_cluster(&scenario.variants[0]).unwrap();
+        assert!(need.contains("`combined = true`"), "{need}");
+    }
 }

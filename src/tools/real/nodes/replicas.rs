@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use faultline_log::batch::Header;
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic};
 use faultline_protocol::observe::{
     BrokerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent,
@@ -18,16 +19,20 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::produce::{ProduceRequest, ProduceResponse};
 use faultline_protocol::wire::{self, RequestFrame};
-use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
+use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::Variant;
-use faultline_world::ConnId;
+use faultline_world::{ConnId, Event};
 use kafka_protocol::messages::{ApiKey, BrokerRegistrationRequest, DeleteRecordsRequest};
+use uuid::Uuid;
 
 use super::log::{Log, Stored};
 use super::watch::Watch;
 
 /// The file that an orderly stop leaves in each log directory.
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
+
+/// `Uuid.METADATA_TOPIC_ID`
+const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 /// The replicas of one process of a broker.
 pub struct Replicas<'a> {
@@ -40,6 +45,8 @@ pub struct Replicas<'a> {
     connections: BTreeMap<ConnId, Connection>,
     /// A client has asked this process to delete records.
     is_asked_to_delete: bool,
+    /// The high watermark of the metadata log, as this process has heard it.
+    metadata_end: Offset,
     events: Vec<Observation>,
 }
 
@@ -68,6 +75,8 @@ struct Connection {
     session: BTreeMap<TopicPartition, LeaderEpoch>,
     /// The high watermarks in the last response to its fetch. It has applied them by its next one.
     heard: Vec<(TopicPartition, LeaderEpoch, Offset)>,
+    /// The offsets from which the peer fetches. Within a session, it names only those that change.
+    positions: BTreeMap<TopicPartition, Offset>,
 }
 
 /// The entries of a checkpoint file, each as its words (`CheckpointFile`).
@@ -107,6 +116,7 @@ impl<'a> Replicas<'a> {
             all: Default::default(),
             connections: Default::default(),
             is_asked_to_delete: false,
+            metadata_end: Offset::ZERO,
             events: Vec::new(),
         };
 
@@ -262,7 +272,10 @@ impl<'a> Replicas<'a> {
             });
         }
 
-        self.name_topic(partition);
+        if !self.all[&partition].has_id {
+            self.name_topic(partition);
+            self.follow_with_new_log(partition);
+        }
         self.events.extend(events.into_iter().map(|event| Observation::Log(partition, event)));
 
         let reason = match (self.retention_bytes)(partition) {
@@ -286,6 +299,16 @@ impl<'a> Replicas<'a> {
         Ok(())
     }
 
+    /// Reports the role of a follower that has just created its log. The judge must learn that an
+    /// earlier copy is gone, even if the broker cannot reach its leader, and so never fetches.
+    fn follow_with_new_log(&mut self, partition: TopicPartition) {
+        let watch = self.watch.borrow();
+        let Some(epoch) = watch.epoch_before(partition, self.metadata_end) else { return };
+        if self.all[&partition].has_id && watch.leader_in(partition, epoch) != Some(self.broker) {
+            self.follow(partition, epoch);
+        }
+    }
+
     fn appended(&mut self, partition: TopicPartition, Stored { header, commits, .. }: Stored) {
         if header.leader_epoch > self.all[&partition].epoch {
             self.lead(partition, header.leader_epoch, header.base_offset);
@@ -293,8 +316,9 @@ impl<'a> Replicas<'a> {
 
         let Replica { epoch, leads, .. } = self.all[&partition];
         let as_leader = leads == Some(true) && epoch == header.leader_epoch;
-        let sequences =
-            if as_leader && header.base_sequence >= 0 { Some(header.sequences()) } else { None };
+        // The group coordinator gives every transactional commit the sequence 0.
+        let has_sequences = header.base_sequence >= 0 && !partition.is_of(OFFSETS_TOPIC);
+        let sequences = if as_leader && has_sequences { Some(header.sequences()) } else { None };
         let batches = [header.info()].into();
         let appended = LogEvent::Appended { as_leader, leader_epoch: epoch, batches, sequences };
         self.events.push(Observation::Log(partition, appended));
@@ -311,7 +335,12 @@ impl<'a> Replicas<'a> {
 
     /// Notes that the broker leads in an epoch, if the controller has elected it for that one.
     fn lead(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch, log_end: Offset) {
-        let isr = self.watch.borrow().first_isr_if_led_by(self.broker, partition, leader_epoch);
+        let watch = self.watch.borrow();
+        if watch.leader_in(partition, leader_epoch) != Some(self.broker) {
+            return;
+        }
+
+        let isr = watch.isr_before(partition, leader_epoch, self.metadata_end);
         let Some((isr, replica)) = isr.zip(self.all.get_mut(&partition)) else { return };
         replica.epoch = leader_epoch;
         replica.leads = Some(true);
@@ -364,7 +393,18 @@ impl<'a> Replicas<'a> {
         }
     }
 
-    pub fn accepted(&mut self, id: ConnId) {
+    /// Takes in an event of the network. An error continues a sentence about the broker.
+    pub fn receive(&mut self, event: &Event) -> Result<(), String> {
+        match event {
+            Event::Accepted(id) => self.accepted(*id),
+            Event::Frame(id, frame) => self.received(*id, &frame.clone().into_bytes())?,
+            Event::Closed(id) => self.closed(*id),
+            Event::Connected(_) | Event::IoReady | Event::Terminate => {}
+        }
+        Ok(())
+    }
+
+    fn accepted(&mut self, id: ConnId) {
         self.connections.insert(id, Connection { is_incoming: true, ..Connection::default() });
     }
 
@@ -372,8 +412,7 @@ impl<'a> Replicas<'a> {
         self.connections.remove(&id);
     }
 
-    /// Takes in a frame that has arrived. An error continues a sentence about the broker.
-    pub fn received(&mut self, id: ConnId, frame: &Bytes) -> Result<(), String> {
+    fn received(&mut self, id: ConnId, frame: &Bytes) -> Result<(), String> {
         let connection = self.connections.entry(id).or_default();
         if connection.is_incoming {
             self.note_request(id, frame);
@@ -384,6 +423,12 @@ impl<'a> Replicas<'a> {
         if request.api_key == ApiKey::Fetch as i16 {
             let response = FetchResponse::decode(frame, request.api_version)
                 .map_err(|error| unreadable(&request, error))?;
+            if response.topics.iter().any(|topic| topic.id == METADATA_TOPIC_ID)
+                && let Some(part) = response.partitions.first()
+            {
+                self.metadata_end = self.metadata_end.max(part.high_watermark);
+            }
+
             let valid =
                 self.named(&response.topics, &response.partitions, |part| part.index).into_iter();
             let valid =
@@ -408,26 +453,36 @@ impl<'a> Replicas<'a> {
     /// Takes in a frame that the broker has sent. An error continues a sentence about the broker.
     pub fn sent(&mut self, id: ConnId, frame: &Bytes) -> Result<(), String> {
         let connection = self.connections.entry(id).or_default();
-        let is_response = connection.is_incoming;
-        let request =
-            if is_response { connection.answered_by(frame) } else { self.note_request(id, frame) };
-        let Some(request) = request else { return Ok(()) };
+        if connection.is_incoming {
+            let Some(request) = connection.answered_by(frame) else { return Ok(()) };
+            return self.responded(id, &request, frame);
+        }
 
+        let Some(request) = self.note_request(id, frame) else { return Ok(()) };
+        if request.api_key == ApiKey::Fetch as i16 {
+            let fetch = FetchRequest::decode(frame, request.body_at, request.api_version)
+                .map_err(|error| unreadable(&request, error))?;
+            self.fetched(id, &fetch)
+                .map_err(|error| format!("has a log that cannot be read: {error}"))?;
+        }
+        Ok(())
+    }
+
+    /// Takes in the broker's response to a request.
+    fn responded(
+        &mut self,
+        id: ConnId,
+        request: &RequestFrame,
+        frame: &Bytes,
+    ) -> Result<(), String> {
         let version = request.api_version;
-        let fails = |error| unreadable(&request, error);
+        let fails = |error| unreadable(request, error);
+
         match ApiKey::try_from(request.api_key) {
             Ok(ApiKey::Fetch) => {
                 let asked = FetchRequest::decode(&request.frame, request.body_at, version)
                     .map_err(fails)?;
-                if is_response {
-                    self.served(
-                        asked.replica,
-                        &FetchResponse::decode(frame, version).map_err(fails)?,
-                    );
-                } else {
-                    self.fetched(id, &asked)
-                        .map_err(|error| format!("has a log that cannot be read: {error}"))?;
-                }
+                self.served(id, &asked, &FetchResponse::decode(frame, version).map_err(fails)?);
             }
             Ok(ApiKey::Produce) => {
                 let asked = ProduceRequest::decode(&request.frame, request.body_at, version)
@@ -436,7 +491,7 @@ impl<'a> Replicas<'a> {
             }
             Ok(ApiKey::DeleteRecords) => {
                 let response = wire::decode_response::<DeleteRecordsRequest>(frame, version);
-                for topic in response.map_err(|error| unreadable(&request, error))?.topics {
+                for topic in response.map_err(|error| unreadable(request, error))?.topics {
                     for result in topic.partitions.iter().filter(|result| result.error_code == 0) {
                         let partition = TopicPartition::new(&topic.name, result.partition_index);
                         self.move_start(
@@ -550,17 +605,26 @@ impl<'a> Replicas<'a> {
     }
 
     /// Notes the broker's response to the fetch of a follower or a consumer.
-    fn served(&mut self, fetcher: BrokerId, response: &FetchResponse) {
+    fn served(&mut self, id: ConnId, request: &FetchRequest, response: &FetchResponse) {
+        for (partition, part) in self.named(&request.topics, &request.partitions, |part| part.index)
+        {
+            self.connections.entry(id).or_default().positions.insert(partition, part.offset);
+        }
+
         let parts = self.named(&response.topics, &response.partitions, |part| part.index);
         for (partition, part) in parts.into_iter().filter(|(_, part)| part.error.is_none()) {
             self.commit(partition, part.high_watermark);
-            if self.is_asked_to_delete
+
+            // The share coordinator deletes its old records without a request.
+            let may_have_deleted = self.is_asked_to_delete || partition.is_of(SHARE_STATE_TOPIC);
+            if may_have_deleted
                 && self.all.get(&partition).is_some_and(|replica| replica.leads == Some(true))
             {
                 self.move_start(partition, part.log_start, LogStartReason::DeleteRecords);
             }
-            if fetcher == BrokerId::NONE
-                && let Some((from, to)) = offsets_in(&part.records.clone().into_bytes())
+            if request.replica == BrokerId::NONE
+                && let Some(&from) = self.connections[&id].positions.get(&partition)
+                && let Some(to) = end_of(&part.records.clone().into_bytes())
             {
                 self.events
                     .push(Observation::Response(partition, ResponseEvent::Served { from, to }));
@@ -588,6 +652,8 @@ impl<'a> Replicas<'a> {
             let header = data.and_then(|part| Header::parse(part.records.as_ref()?).ok());
 
             let event = match (result.error, header) {
+                // The broker does not know which partition was meant.
+                (Some(ErrorCode::UnknownTopicId), _) => continue,
                 (Some(error), _) => ResponseEvent::Refused { error_code: error.code() },
                 (None, Some(header)) => {
                     let base_offset = result.base_offset;
@@ -612,14 +678,14 @@ impl Connection {
     }
 }
 
-/// The first offset of the whole batches in some records, and the one after them.
-fn offsets_in(records: &[u8]) -> Option<(Offset, Offset)> {
+/// The offset after the whole batches in some records.
+fn end_of(records: &[u8]) -> Option<Offset> {
     let read = |at: usize| {
         let header = Header::parse(records.get(at..)?).ok()?;
         Some((at + header.size_bytes, header)).filter(|(end, _)| *end <= records.len())
     };
     let (_, last) = std::iter::successors(read(0), |(end, _)| read(*end)).last()?;
-    Some((read(0)?.1.base_offset, last.last_offset() + 1))
+    Some(last.last_offset() + 1)
 }
 
 #[cfg(test)]

@@ -244,16 +244,9 @@ struct Life<'a> {
 }
 
 impl Life<'_> {
-    fn receive(&mut self, mut event: Event) -> Result<(), String> {
+    fn receive(&mut self, event: Event) -> Result<(), String> {
         if !self.server.is_controller {
-            match &mut event {
-                Event::Accepted(id) => self.replicas.accepted(*id),
-                Event::Frame(id, frame) => {
-                    self.replicas.received(*id, &frame.clone().into_bytes())?
-                }
-                Event::Closed(id) => self.replicas.closed(*id),
-                Event::Connected(_) | Event::IoReady | Event::Terminate => {}
-            }
+            self.replicas.receive(&event)?;
         }
         self.jvm.receive(event);
         Ok(())

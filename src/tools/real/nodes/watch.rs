@@ -26,19 +26,29 @@ pub struct Watch {
     next: Offset,
     /// The epoch of the record before it.
     last_epoch: LeaderEpoch,
-    /// The active controller, with its epoch.
+    /// The controller that was elected last, with its epoch.
     active: Option<(Name, LeaderEpoch)>,
-    /// The leader of each epoch of a partition, and the ISR with which that epoch began.
-    leaders: BTreeMap<(TopicPartition, LeaderEpoch), (BrokerId, Vec<BrokerId>)>,
+    /// All states that each partition has had, in their order.
+    states: BTreeMap<TopicPartition, Vec<PartitionState>>,
     replicas: BTreeMap<TopicPartition, Vec<BrokerId>>,
     /// The names of all topics that have ever existed.
     names: BTreeMap<Uuid, String>,
+}
+
+struct PartitionState {
+    leader_epoch: LeaderEpoch,
+    leader: BrokerId,
+    isr: Vec<BrokerId>,
+    /// The offset of its record in the metadata log.
+    offset: Offset,
 }
 
 struct Controller {
     id: BrokerId,
     machine: Name,
     log: PathBuf,
+    /// The epoch in which it leads, as far as it knows.
+    leads_in: Option<LeaderEpoch>,
     /// The number of bytes that were read from each file.
     read: BTreeMap<PathBuf, u64>,
     records: BTreeMap<Offset, (LeaderEpoch, Option<MetadataRecord>)>,
@@ -59,6 +69,7 @@ impl Watch {
             id,
             machine,
             log,
+            leads_in: None,
             read: BTreeMap::new(),
             records: BTreeMap::new(),
         };
@@ -68,7 +79,7 @@ impl Watch {
             next: Offset::ZERO,
             last_epoch: LeaderEpoch::NONE,
             active: None,
-            leaders: BTreeMap::new(),
+            states: BTreeMap::new(),
             replicas: BTreeMap::new(),
             names: BTreeMap::new(),
         }
@@ -77,46 +88,69 @@ impl Watch {
     /// Returns the elections and the decisions since the last call, each with its controller. An
     /// error continues a sentence about a controller.
     pub fn changes(&mut self) -> Result<Vec<(Name, Observation)>, String> {
-        let before = self.active;
-        let mut all = Vec::new();
-        self.active = self.active_controller();
-
         // A single controller reports no elections in the model either.
-        if before != self.active && self.controllers.len() > 1 {
-            if let Some((machine, leader_epoch)) = before {
-                all.push((machine, Observation::Quorum(QuorumEvent::Deposed { leader_epoch })));
-            }
-            if let Some((machine, leader_epoch)) = self.active {
-                let last_epoch = before.map_or(LeaderEpoch::NONE, |(_, epoch)| epoch);
-                let elected = QuorumEvent::Elected { leader_epoch, log_end: self.next, last_epoch };
-                all.push((machine, Observation::Quorum(elected)));
-            }
-        }
+        let mut all = if self.controllers.len() > 1 { self.elections() } else { Vec::new() };
 
         let machine = self.active.map_or(self.controllers[0].machine, |(machine, _)| machine);
         for decision in self.decisions()? {
-            match &decision {
-                ControllerEvent::PartitionChanged {
-                    partition,
-                    leader,
-                    leader_epoch,
-                    isr,
-                    replicas,
-                    ..
-                } => {
-                    self.leaders
-                        .entry((*partition, *leader_epoch))
-                        .or_insert((*leader, isr.clone()));
-                    self.replicas.insert(*partition, replicas.clone());
-                }
-                ControllerEvent::PartitionDeleted { partition, .. } => {
-                    self.leaders.retain(|(other, _), _| other != partition)
-                }
-                _ => {}
-            }
             all.push((machine, Observation::Controller(decision)));
         }
         Ok(all)
+    }
+
+    /// Returns the controllers that have begun or ceased to lead. Only a controller's own file
+    /// counts, because the others learn of an election later, or never.
+    fn elections(&mut self) -> Vec<(Name, Observation)> {
+        let mut all = Vec::new();
+        for controller in &mut self.controllers {
+            let leads_in = controller.stored_leadership();
+            let led_in = std::mem::replace(&mut controller.leads_in, leads_in);
+            if leads_in == led_in {
+                continue;
+            }
+
+            let machine = controller.machine;
+            if let Some(leader_epoch) = led_in {
+                all.push((machine, Observation::Quorum(QuorumEvent::Deposed { leader_epoch })));
+            }
+            if let Some(leader_epoch) = leads_in {
+                let last_epoch = self.last_epoch;
+                let elected = QuorumEvent::Elected { leader_epoch, log_end: self.next, last_epoch };
+                all.push((machine, Observation::Quorum(elected)));
+                if self.active.is_none_or(|(_, epoch)| epoch < leader_epoch) {
+                    self.active = Some((machine, leader_epoch));
+                }
+            }
+        }
+        all
+    }
+
+    /// Keeps what the replicas need to know of a decision in the next record.
+    fn note(&mut self, decision: &ControllerEvent) {
+        match decision {
+            ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                isr,
+                replicas,
+                ..
+            } => {
+                self.states.entry(*partition).or_default().push(PartitionState {
+                    leader_epoch: *leader_epoch,
+                    leader: *leader,
+                    isr: isr.clone(),
+                    offset: self.next,
+                });
+                self.replicas.insert(*partition, replicas.clone());
+            }
+            ControllerEvent::PartitionDeleted { partition, .. } => {
+                self.states.remove(partition);
+            }
+            ControllerEvent::ElrCleared { .. }
+            | ControllerEvent::Fenced { .. }
+            | ControllerEvent::Unregistered { .. } => {}
+        }
     }
 
     /// The partition that a message means. It has either the name of its topic, or the id.
@@ -127,17 +161,31 @@ impl Watch {
     }
 
     pub fn leader_in(&self, partition: TopicPartition, epoch: LeaderEpoch) -> Option<BrokerId> {
-        Some(self.leaders.get(&(partition, epoch))?.0)
+        Some(self.states_of(partition).rfind(|state| state.leader_epoch == epoch)?.leader)
     }
 
-    pub fn first_isr_if_led_by(
+    /// The leader epoch of a partition, for a broker that knows the metadata before `end`.
+    pub fn epoch_before(&self, partition: TopicPartition, end: Offset) -> Option<LeaderEpoch> {
+        Some(self.states_of(partition).rfind(|state| state.offset < end)?.leader_epoch)
+    }
+
+    /// The ISR in an epoch, for a broker that knows that epoch, and the metadata before `end`.
+    pub fn isr_before(
         &self,
-        broker: BrokerId,
         partition: TopicPartition,
         epoch: LeaderEpoch,
+        end: Offset,
     ) -> Option<Vec<BrokerId>> {
-        let (leader, isr) = self.leaders.get(&(partition, epoch))?;
-        if *leader == broker { Some(isr.clone()) } else { None }
+        let mut states = self.states_of(partition).filter(|state| state.leader_epoch == epoch);
+        let first = states.next()?;
+        Some(states.rfind(|state| state.offset < end).unwrap_or(first).isr.clone())
+    }
+
+    fn states_of(
+        &self,
+        partition: TopicPartition,
+    ) -> impl DoubleEndedIterator<Item = &PartitionState> {
+        self.states.get(&partition).into_iter().flatten()
     }
 
     pub fn replicas_of(&self, partition: TopicPartition) -> &[BrokerId] {
@@ -170,7 +218,12 @@ impl Watch {
                 let before = Before::of(&self.image, &record);
                 let mut changes = ImageChanges::default();
                 self.image.apply(self.next, epoch, &record, &mut changes);
+
+                let known = events.len();
                 before.state_change(&self.image, &record, &changes, |event| events.push(event));
+                for decision in &events[known..] {
+                    self.note(decision);
+                }
             }
             self.next = self.next + 1;
             self.last_epoch = epoch;
@@ -185,19 +238,6 @@ impl Watch {
             held().filter(|(other, _)| other == epoch).count() > self.controllers.len() / 2
         };
         held().find(|(epoch, _)| is_committed(epoch)).cloned()
-    }
-
-    /// The machine of the active controller, as the controllers know it.
-    fn active_controller(&self) -> Option<(Name, LeaderEpoch)> {
-        let state = |controller: &Controller| {
-            let text = fs::read_to_string(controller.log.join("quorum-state")).ok()?;
-            serde_json::from_str::<QuorumState>(&text).ok()
-        };
-        let latest =
-            self.controllers.iter().filter_map(state).max_by_key(|state| state.leader_epoch)?;
-        let active =
-            self.controllers.iter().find(|controller| controller.id.0 == latest.leader_id)?;
-        Some((active.machine, LeaderEpoch(latest.leader_epoch)))
     }
 }
 
@@ -232,6 +272,13 @@ fn segments(log: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl Controller {
+    /// The epoch in its file `quorum-state`, if that names it as the leader.
+    fn stored_leadership(&self) -> Option<LeaderEpoch> {
+        let text = fs::read_to_string(self.log.join("quorum-state")).ok()?;
+        let state: QuorumState = serde_json::from_str(&text).ok()?;
+        if state.leader_id == self.id.0 { Some(LeaderEpoch(state.leader_epoch)) } else { None }
+    }
+
     fn read_new(&mut self) -> io::Result<()> {
         for path in segments(&self.log)? {
             let file = fs::File::open(&path)?;

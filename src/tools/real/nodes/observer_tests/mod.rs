@@ -1,0 +1,136 @@
+//! Tests the observer of real servers against the truth. It reads the frames and the files of our
+//! own servers, whose true events are known.
+
+mod audit;
+mod files;
+mod servers;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use faultline_config::BrokerConfig;
+use faultline_fuzz::shrink::without;
+use faultline_fuzz::{Profile, generate, reparsed};
+use faultline_judge::{Rule, RunOutcome, sees_all_losses};
+use faultline_runner::pool::lock;
+use faultline_runner::run::{RunOptions, StartServers, records_of, run_one};
+use faultline_scenario::Scenario;
+use faultline_testkit::sweep;
+use faultline_trace::machine_of;
+use faultline_trace::outcome::End;
+use itertools::Itertools as _;
+
+use self::audit::Audit;
+use super::kafka::directory_in_memory;
+use super::missing::{missing_for, missing_in_cluster};
+
+/// The rules that rest on inferred events alone.
+const REPLICATION_RULES: [Rule; 4] =
+    [Rule::LogMatching, Rule::LeaderCompleteness, Rule::CandidateCompleteness, Rule::StrongIsr];
+
+/// A run whose judge has seen only the inferred events.
+struct Observed {
+    outcome: RunOutcome,
+    audit: Audit,
+}
+
+fn observe(scenario: &Scenario) -> Observed {
+    let directory = directory_in_memory().unwrap();
+    let path = directory.path().to_owned();
+    let audit = Arc::<Mutex<Audit>>::default();
+    let shared = audit.clone();
+    let start: StartServers = Box::new(move |sim, recorder, variant| {
+        Ok(servers::start(sim, recorder, variant, shared, path))
+    });
+
+    let options = RunOptions { real_servers: Some(start), ..RunOptions::default() };
+    let outcome = run_one(scenario, 0, scenario.seed, options);
+    let mut audit = std::mem::take(&mut *lock(&audit));
+    if outcome.end != End::Complete {
+        audit.mistakes.insert("end", format!("{:?}", outcome.end));
+    }
+    for violation in &outcome.violations {
+        if REPLICATION_RULES.contains(&violation.rule)
+            && violation.ruling.is_bug()
+            && sees_all_losses(&scenario.variants[0])
+        {
+            audit.mistakes.insert("false alarm", violation.breach.to_string());
+        }
+    }
+
+    for topic in &scenario.variants[0].topics {
+        for partition in outcome.state.partitions_of(&topic.name) {
+            let leader = machine_of(outcome.state.partitions[&partition].leader);
+            audit.end_run(outcome.ended_at, leader.into(), partition.plain());
+        }
+    }
+    Observed { outcome, audit }
+}
+
+/// The fuzzer's scenario without the faults that Kafka cannot play. Returns `None` if Kafka
+/// cannot play its cluster, or if it has so many records that the test would be slow.
+fn generated(profile: Profile, seed: u64) -> Option<Scenario> {
+    let mut scenario = generate::scenario(profile, seed);
+    let variant = &mut scenario.variants[0];
+    variant.cluster.config.producer_id_block_size = BrokerConfig::default().producer_id_block_size;
+    if missing_in_cluster(variant).is_some() || records_of(variant) > sweep(200, 500) {
+        return None;
+    }
+
+    // Each write makes the test compare all files, so many partitions would take most of its time.
+    for (key, value) in variant.cluster.config.entries() {
+        if key.ends_with(".num.partitions") && value.parse::<u32>().unwrap() > 3 {
+            variant.cluster.config.set(key, "3").unwrap();
+        }
+    }
+
+    let unplayable = variant.faults.iter().positions(|fault| missing_for(fault).is_some());
+    variant.faults = without(&variant.faults, &Vec::from_iter(unplayable), &[]);
+    reparsed(&scenario)
+}
+
+#[test]
+fn inferred_events_are_the_true_ones() {
+    let mut mistakes = Vec::new();
+    let mut compared = BTreeMap::<_, usize>::new();
+    for seed in 1..=sweep(40, 300) {
+        let profile = Profile::OF_ONE_CLUSTER[seed as usize % Profile::OF_ONE_CLUSTER.len()];
+        let Some(scenario) = generated(profile, seed) else { continue };
+
+        let audit = observe(&scenario).audit;
+        for (kind, text) in audit.mistakes {
+            mistakes.push(format!("{profile:?}, seed {seed}, {kind}: {text}"));
+        }
+        for (kind, count) in audit.compared {
+            *compared.entry(kind).or_default() += count;
+        }
+    }
+
+    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
+
+    // An observer that reports nothing invents nothing, so each kind must have occurred.
+    let late = ["follows", "acknowledged", "refused", "served", "log start"];
+    let others = ["decision", "elected", "loaded", "leads", "replicated", "truncated", "marker"];
+    for kind in late.into_iter().chain(others) {
+        assert!(compared.get(kind) > Some(&0), "no scenario has compared `{kind}`");
+    }
+}
+
+fn observe_without_mistakes(text: &str) -> RunOutcome {
+    let scenario = faultline_scenario::parse("case", "", text).unwrap();
+    let Observed { outcome, audit } = observe(&scenario);
+    assert_eq!(audit.mistakes, BTreeMap::new());
+    outcome
+}
+
+#[test]
+fn replica_that_returns_empty_is_seen_before_it_fetches() {
+    let outcome = observe_without_mistakes(include_str!("../testdata/moved-back-loses-all.toml"));
+    let mut rules = outcome.violations.iter().map(|violation| violation.rule);
+    assert!(rules.contains(&Rule::CandidateCompleteness));
+}
+
+#[test]
+fn brokers_own_produce_request_is_no_response() {
+    observe_without_mistakes(include_str!("../testdata/dead-letter-written.toml"));
+}
