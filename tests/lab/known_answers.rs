@@ -885,3 +885,35 @@ fn expired_locks_explain_a_stall_and_no_setting_that_helps_is_called_vain() {
         }
     }
 }
+
+/// The work of each member fits its locks, so only the fault can make them expire.
+#[test]
+fn a_lock_that_a_fault_uses_up_is_not_blamed_on_the_work() {
+    const CLUSTER: &str = "[cluster.config]\n'group.share.min.record.lock.duration.ms' = 1000\n\
+        'group.share.record.lock.duration.ms' = 2000\n\
+        'share.coordinator.state.topic.num.partitions' = 1\n\
+        [[topic]]\nname = 't'\nreplicas = [[1]]\n";
+    const SINGLE: &str = ", 'share.acquire.mode' = 'record_limit', 'max.poll.records' = 1";
+    const LATE_RESPONSE: &str =
+        "do = 'delay'\nfrom = 'broker(1)'\nto = 'client(consumer-1)'\nby = '3s'";
+    const SLOW_STATE: &str = "do = 'pause'\ntarget = 'broker(2)'";
+
+    for (seed, mut rng) in cases(1, 10) {
+        for (keys, config, fault, mode) in [
+            ("", SINGLE, LATE_RESPONSE, Mode::ProcessedNotAcknowledged),
+            ("", SINGLE, SLOW_STATE, Mode::ShareStateUnavailable),
+            ("renew = true", "", SLOW_STATE, Mode::ShareStateUnavailable),
+        ] {
+            let work_ms = rng.random_range(250..400);
+            let at_ms = rng.random_range(1_500..2_000);
+            let case = CLUSTER.to_owned()
+                + &producer(30, 1000, "config = { 'linger.ms' = 100 }")
+                + &share_member(&format!("processing = '{work_ms}ms'\n{keys}"), config)
+                + &format!("[[fault]]\nat = '{at_ms}ms'\nfor = '4s'\n{fault}\n");
+
+            let report = run(&case, seed);
+            let repeated = report.modes.iter().filter(|it| it.harm == Harm::Reprocessed);
+            assert_eq!(Vec::from_iter(repeated.map(|it| it.mode)), [Some(mode)], "{case}");
+        }
+    }
+}

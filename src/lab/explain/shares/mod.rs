@@ -11,7 +11,7 @@ use faultline_account::Period;
 use faultline_protocol::coordinators::SHARE_STATE_TOPIC;
 use faultline_protocol::observe::{DeliveryEnd, ShareStep};
 use faultline_protocol::{ErrorCode, Offset, Placement, TopicPartition};
-use faultline_scenario::Topic;
+use faultline_scenario::{Topic, Workload};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{Awaited, Handling, MemberEvent, TraceKind};
 use faultline_world::Time;
@@ -49,13 +49,28 @@ fn accepts_dead_letters(topic: &Topic) -> bool {
 }
 
 /// Whether a lock expired because its member was still processing records, and not because of a
-/// fault.
-fn is_outlasted(run: &Run<'_>, received: usize, expiry: usize) -> bool {
+/// fault. The `lock` is the period that ends with the expiry.
+fn is_outlasted(run: &Run<'_>, received: usize, lock: Period) -> bool {
+    const MOMENTS: u32 = 7;
+
     let member = run.machine(received);
-    let now = run.trace[expiry].at;
-    let is_processing =
-        run.wait(member, None, now).is_some_and(|it| it.awaited == Awaited::Processing);
-    !run.is_held_up(member, now) && (received > expiry || is_processing)
+    let is_working = |now| {
+        let wait = run.wait(member, None, now);
+        wait.is_some_and(|it| it.awaited == Awaited::Processing) && !run.is_held_up(member, now)
+    };
+    let working = lock.moments(MOMENTS).filter(|now| is_working(*now)).count() as u32;
+    if working * 2 < MOMENTS {
+        return false;
+    }
+
+    // A record that was fetched ahead waits behind the work on an earlier poll.
+    if run.trace[received].at > lock.until {
+        return true;
+    }
+
+    // A member that renews its locks loses one only if a renewal does not get through.
+    let renews = run.workload(member).and_then(Workload::sharing).is_some_and(|it| it.renews);
+    is_working(lock.until) && !renews
 }
 
 impl Story<'_, '_> {
@@ -325,17 +340,48 @@ impl Story<'_, '_> {
                 }
             }
             (ShareStep::Changed { by: DeliveryEnd::LockExpired, .. }, None)
-                if is_outlasted(run, received, at) =>
+                if !run.is_held_up(member, run.trace[at].at) =>
             {
-                self.note_group_setting(group, LOCK);
-                self.note_steps(failed_ack(at));
-                Some(Mode::LockExpired)
+                let mode = self.decide_expiry(group, received, at);
+                if mode == Some(Mode::LockExpired) {
+                    self.note_steps(failed_ack(at));
+                } else {
+                    self.follow_all(failed_ack(received));
+                }
+                mode
             }
             _ => {
                 self.follow_all(failed_ack(received));
                 self.note_hold(member, run.trace[at].at);
                 Some(Mode::ProcessedNotAcknowledged)
             }
+        }
+    }
+
+    /// Decides what used up the lock of a record that a running member has `received`.
+    fn decide_expiry(&mut self, group: Name, received: usize, expiry: usize) -> Option<Mode> {
+        let run = self.run;
+        let lock = Period::before(run.trace[expiry].at, run.share_config(group).lock_duration);
+        if is_outlasted(run, received, lock) {
+            self.note_group_setting(group, LOCK);
+            return Some(Mode::LockExpired);
+        }
+
+        let member = run.machine(received);
+        let leader = run.machine(expiry);
+        let midway = lock.from + lock.length() / 2;
+        self.note_hold(member, midway);
+        let link = self.decide_link(member, faultline_trace::broker_of(&leader), lock, midway);
+        if link.is_some() || run.is_held_up(member, midway) {
+            return Some(Mode::ProcessedNotAcknowledged);
+        }
+
+        // A leader responds only when it has stored the acknowledgements of a request. The records
+        // in that response wait as long, and so does the member's next request.
+        let shared = run.share_work(group, self.partition);
+        match shared.slow_at(run, midway) {
+            Some((at, since)) => self.decide_state_unavailable(&shared, at, since),
+            None => Some(Mode::ProcessedNotAcknowledged),
         }
     }
 
@@ -435,10 +481,7 @@ impl Story<'_, '_> {
         let run = self.run;
         let shared = run.share_work(group, self.partition);
 
-        let mut slow = shared.slow.iter();
-        if let Some(&(at, since)) =
-            slow.find(|(at, since)| (*since..=run.trace[*at].at).contains(&now))
-        {
+        if let Some((at, since)) = shared.slow_at(run, now) {
             return self.decide_state_unavailable(&shared, at, since);
         }
 

@@ -27,7 +27,7 @@ pub(crate) struct ShareWork<'a> {
     /// The events at which a leader loaded the state.
     pub(super) loads: Vec<(usize, &'a ShareStep)>,
     /// The reads and writes of the state that failed or were slow, each with its start.
-    pub(super) slow: Vec<(usize, Time)>,
+    slow: Vec<(usize, Time)>,
     /// The events at which locks expired.
     pub(super) expiries: Vec<usize>,
     pub(super) erasures: Vec<Erasure>,
@@ -62,6 +62,11 @@ impl<'a> ShareWork<'a> {
     /// The events of leaders and members about one offset.
     pub(super) fn events(&self, offset: i64) -> impl DoubleEndedIterator<Item = usize> + Clone {
         self.records.get(&offset).into_iter().flatten().copied()
+    }
+
+    /// The slow read or write of the state that is under way at one moment, with its start.
+    pub(super) fn slow_at(&self, run: &Run<'_>, now: Time) -> Option<(usize, Time)> {
+        self.slow.iter().copied().find(|&(at, since)| (since..=run.trace[at].at).contains(&now))
     }
 
     /// The first load of a state that starts beyond an offset, and how its start was chosen.
