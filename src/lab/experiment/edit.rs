@@ -80,7 +80,7 @@ impl Change {
     /// `acks=all and replication.factor=3`. A client's key has the name that its library gives it.
     pub fn name(&self, variant: &Variant) -> String {
         let edits = self.edits.iter().map(|edit| edit.name(variant));
-        self.procedure.iter().map(Procedure::name).chain(edits).join(" and ")
+        self.procedure.iter().map(Procedure::name).chain(edits).dedup().join(" and ")
     }
 
     pub fn caveats(&self, variant: &Variant) -> Vec<&'static str> {

@@ -16,6 +16,7 @@ use itertools::Itertools as _;
 use self::recipes::{EXACTLY_ONCE, NEWEST_RELEASE, Recipe, Row, recipe};
 use self::seen::Seen;
 use crate::edit::{Change, Edit, Place};
+use crate::survey::Survey;
 
 /// The order in which candidates are tried. A later rank is tried only if no earlier one is enough.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,9 +70,14 @@ pub struct Candidates<'a> {
     pub variant: &'a Variant,
     pub run: &'a JudgedRun,
     pub harm: Harm,
+    survey: &'a Survey,
 }
 
-impl Candidates<'_> {
+impl<'a> Candidates<'a> {
+    pub fn new(variant: &'a Variant, survey: &'a Survey) -> Self {
+        Candidates { variant, run: &survey.damaged[0].report, harm: survey.gauge.harm, survey }
+    }
+
     /// The preventions of some modes, in the order of the catalogue.
     pub fn against(&self, modes: impl IntoIterator<Item = Mode>) -> Vec<Candidate> {
         let mut all = Vec::<Candidate>::new();
@@ -147,9 +153,11 @@ impl Candidates<'_> {
         topics.flat_map(|topic| Seen::all(self.variant, self.run, topic, is_package)).collect()
     }
 
+    /// A change is measured on other seeds too, where the harm may hit other topics.
     fn may_be_harmed(&self, topic: &Topic) -> bool {
-        let is_harmed = self.run.figures.has_in_topic(&topic.name, self.harm);
-        self.run.figures.total(self.harm).cluster == Side::Target || is_harmed != Some(false)
+        let mut figures = self.survey.damaged.iter().map(|trial| &trial.report.figures);
+        self.run.figures.total(self.harm).cluster == Side::Target
+            || figures.any(|it| it.has_in_topic(&topic.name, self.harm) != Some(false))
     }
 
     fn part(&self, prevention: Prevention, seen: &[Seen<'_>]) -> Option<Candidate> {
@@ -208,13 +216,18 @@ impl Candidates<'_> {
         let mut rank = Rank::Usual;
         let mut edits = Vec::<Edit>::new();
         for row in rows {
-            if !self.can_help(row) || edits.iter().any(|it| it.key == row.key) {
+            let earlier = edits.iter().find(|it| it.key == row.key);
+            if !self.can_help(row) || earlier.is_some_and(|it| it.place == row.place) {
                 continue;
             }
-            if let Some(edit) = row.edit(seen) {
-                edits.extend(self.with_prerequisites(edit, seen));
-                rank = row.rank;
+            let Some(mut edit) = row.edit(seen) else { continue };
+
+            // Producers and members get one value for a key that they share, as with `--set`.
+            if let Some(earlier) = earlier {
+                edit.value.clone_from(&earlier.value);
             }
+            edits.extend(self.with_prerequisites(edit, seen));
+            rank = row.rank;
         }
 
         if let Some(mirror) = &self.variant.mirror {

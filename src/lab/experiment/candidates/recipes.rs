@@ -485,17 +485,13 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
                 when(it.on_error()? != OnError::Retry && it.share_group().is_none(), "retry")
             })
             .but("retry-blocks"),
+            // A limit that had no effect so far would end the new retries.
+            row(Consumer, "attempts", |it| it.enough_attempts())
+                .only_if(|it| !it.retries_records() && it.share_group().is_none()),
         ]),
-        MoreAttempts => Rows(vec![row(Consumer, "attempts", |it| {
-            if !matches!(it.on_error()?, OnError::Retry | OnError::RetryTopic) {
-                return None;
-            }
-
-            let errors = &it.member()?.errors;
-            errors.attempts.map(|_| {
-                (it.outage().as_millis() / errors.backoff.as_millis().max(1) + 2).to_string()
-            })
-        })]),
+        MoreAttempts => Rows(vec![
+            row(Consumer, "attempts", |it| it.enough_attempts()).only_if(|it| it.retries_records()),
+        ]),
         DeadLetterTopic => Rows(vec![
             row(Consumer, "on-error", |it| {
                 when(

@@ -108,6 +108,17 @@ impl<'a> Seen<'a> {
         Some(self.member()?.errors.on_error)
     }
 
+    pub(crate) fn retries_records(&self) -> bool {
+        matches!(self.on_error(), Some(OnError::Retry | OnError::RetryTopic))
+    }
+
+    /// A number of attempts that outlasts the outage, if the member limits them.
+    pub(crate) fn enough_attempts(&self) -> Option<String> {
+        let errors = &self.member()?.errors;
+        let attempts = self.outage().as_millis() / errors.backoff.as_millis().max(1) + 2;
+        when(errors.attempts.is_some(), attempts)
+    }
+
     pub(crate) fn has_failing_record(&self) -> bool {
         self.variant.faults.iter().any(|it| {
             matches!(it.action, Action::Process(ProcessAction::ProcessingFails { record: Some(_) }))

@@ -52,8 +52,7 @@ pub fn find(
     priority: Priority,
     experiment: &mut Experiment,
 ) -> Vec<Remedy> {
-    let run = &survey.damaged[0].report;
-    let candidates = Candidates { variant: lab.variant(), run, harm: survey.gauge.harm };
+    let candidates = Candidates::new(lab.variant(), survey);
     let mut search = Search {
         lab,
         text,
@@ -323,7 +322,7 @@ impl Search<'_, '_> {
     /// No setting closes the window between the processing of a record and its commit. Only a
     /// transaction does.
     fn stays_at_least_once(&self) -> bool {
-        let Candidates { variant, run, harm } = self.candidates;
+        let Candidates { variant, run, harm, .. } = self.candidates;
         let mut members = variant.consumers().filter_map(|(.., member)| member);
         matches!(harm, Harm::Duplicated | Harm::Reprocessed)
             && run.figures.total(harm).cluster == Side::Source

@@ -33,8 +33,7 @@ pub fn find(
         return None;
     }
 
-    let run = &survey.damaged[0].report;
-    let candidates = Candidates { variant: lab.variant(), run, harm: gauge.harm };
+    let candidates = Candidates::new(lab.variant(), survey);
     let (mut near, mut far) = candidates.near_and_far(&cited_keys(story));
 
     let mut own = candidates.against(gauge.mode.into_iter().chain(gauge.with));
