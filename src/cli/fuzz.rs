@@ -61,6 +61,7 @@ Examples:
   faultline fuzz --on kafka --seeds 4                search Apache Kafka itself for bugs
 
 Ctrl-C ends a campaign within a second. It still reports, but shrinks no further failure.
+With --on, Ctrl-C and --time wait for the clusters that have begun.
 
 {}
 With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was

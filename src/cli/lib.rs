@@ -59,8 +59,8 @@ const EXIT_CODES: &str = "\
 Exit codes:
   0  every expectation is met, and nothing is a bug
   1  an expectation failed or was not checked, a fault did not happen, or a bug or known defect
-     of Kafka showed up unexpectedly. With --on, also if Kafka and the model differ. What
-     Kafka cannot show is checked only on the model
+     of Kafka showed up unexpectedly. With `run --on`, also if Kafka and the model differ.
+     What Kafka cannot show is checked only on the model
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";
 
