@@ -43,8 +43,7 @@ fn from_outside_compaction_explains_only_records_with_a_successor() {
     assert!(inside.1 > 0 && outside.1 >= inside.1, "{inside:?} {outside:?}");
 }
 
-/// The simulated reader knows that nothing is left, so it never fetches. Seed 103 of `fuzz --on
-/// kafka` showed it.
+/// The simulated reader knows that nothing is left, so it never fetches.
 #[test]
 fn from_outside_a_log_that_retention_has_emptied_has_lost_nothing() {
     let scenario = parse(&format!(

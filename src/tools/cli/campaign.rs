@@ -44,10 +44,8 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
     let clock = std::time::Instant::now();
     let has_no_budget = args.time.is_none() && args.seeds.is_none();
     let time = if has_no_budget { Some(Duration::from_secs(60)) } else { args.time };
-    let jobs = args.jobs.map_or_else(cores, usize::from);
-    let out = args.out.as_deref().unwrap_or(Path::new(FOUND));
     let is_over = || time.is_some_and(|time| clock.elapsed() >= time);
-    play(&campaign, &software, (args.shard, jobs), (out, args.format), is_over)
+    play(&campaign, &software, args, is_over)
 }
 
 /// The options as a command line has them.
@@ -70,10 +68,13 @@ pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
 fn play(
     campaign: &RealCampaign,
     software: &Software,
-    (shard, jobs): (Option<Shard>, usize),
-    (out, format): (&Path, RunFormat),
+    args: &FuzzArgs,
     is_over: impl Fn() -> bool + Sync,
 ) -> anyhow::Result<Exit> {
+    let shard = args.shard;
+    let jobs = args.jobs.map_or_else(cores, usize::from);
+    let out = args.out.as_deref().unwrap_or(Path::new(FOUND));
+
     let stop = stop_on_signal();
     let log = shard.map(|shard| Log::open(campaign.clone(), shard, out, stop)).transpose()?;
     let blocks = (log.as_ref().map_or(0, Log::done)..)
@@ -113,7 +114,7 @@ fn play(
         Some(log) => {
             log.finish(|blocks| Totals::of(blocks.iter().map(|block| &block.result)).to_string())
         }
-        None => conclude(campaign, all, out, format),
+        None => conclude(campaign, all, out, args.format),
     }
 }
 

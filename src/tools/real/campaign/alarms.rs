@@ -62,7 +62,9 @@ impl Examined {
         }
 
         for finding in &report.checks.findings {
-            if finding.ruling.severity().is_some() {
+            // After any fault, the judge rules "not known" on most broken rules of groups and
+            // transactions, because it cannot see into Kafka's coordinators. That is no excuse.
+            if !matches!(finding.ruling, Ruling::Expected(_)) {
                 examined.alarms.push(run.alarm_of(finding));
             }
         }
@@ -81,19 +83,19 @@ impl Examined {
             End::Unfinished(awaited) if outcome.timeline.began_at().is_some() => {
                 examined.alarms.push(Alarm {
                     cause: UNFINISHED.to_owned(),
-                    detail: format!("the run waited in vain for {awaited}"),
+                    detail: format!("the run timed out waiting for {awaited}"),
                     episode: None,
                     known: None,
                     alone: Alone::NotReplayed,
                 });
             }
-            End::Unfinished(why) | End::Panicked(why) => examined.give_up(why),
+            End::Unfinished(why) | End::Panicked(why) => examined.note_problem(why),
         }
         examined
     }
 
     /// Notes that Faultline could not continue the run, so Kafka was not stuck.
-    pub fn give_up(&mut self, why: &str) {
+    pub fn note_problem(&mut self, why: &str) {
         self.alarms.retain(|alarm| alarm.cause != UNFINISHED);
         self.problem = Some(why.to_owned());
     }
@@ -119,12 +121,13 @@ impl Run<'_> {
         judged.filter(|step| self.has_taken_effect(step)).collect()
     }
 
-    /// A fault may find no message to drop, for example.
+    /// A fault may find no message to drop, and the cluster may reject an election as not needed.
     fn has_taken_effect(&self, step: &Step) -> bool {
         let period = step.begins..step.settled;
         self.variant.faults.iter().enumerate().all(|(index, fault)| {
             let is_own = matches!(fault.when, When::At(at) if period.contains(&at));
-            !is_own || self.outcome.faults.iter().any(|fired| fired.index == index)
+            let fired = self.outcome.faults.iter().find(|fired| fired.index == index);
+            !is_own || fired.is_some_and(|fired| fired.refused.is_none())
         })
     }
 
@@ -136,9 +139,9 @@ impl Run<'_> {
     }
 
     fn alarm_of(&self, finding: &Finding) -> Alarm {
+        // A violation keeps the ruling "bug" where its finding says "not known".
         let first = self.outcome.violations.iter().find(|violation| {
             Damage::from(violation.rule) == finding.rule
-                && violation.ruling.class() == finding.class
                 && violation.ruling.cause() == finding.ruling.cause()
         });
 
@@ -150,9 +153,14 @@ impl Run<'_> {
             cause += &format!(" ({promise})");
         }
 
+        let mut detail = finding.first.clone();
+        if finding.ruling == Ruling::Unknown {
+            detail += " (the judge cannot see whether Kafka allows this)";
+        }
+
         Alarm {
             cause,
-            detail: finding.first.clone(),
+            detail,
             episode: first.and_then(|violation| self.episode_at(violation.at)),
             known: finding.ruling.cause().map(|defect| defect.name().to_owned()),
             alone: Alone::NotReplayed,

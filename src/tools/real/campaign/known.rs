@@ -5,6 +5,7 @@
 //! one in the same episode, through a known defect.
 
 use faultline_fuzz::shrink::step_alone;
+use faultline_judge::Rule;
 use faultline_protocol::defect::Defect;
 use faultline_report::JudgedRun;
 use faultline_runner::run::{RunOptions, run_one};
@@ -37,7 +38,8 @@ pub fn name_findings(series: &Scenario, alarms: &mut [Alarm]) {
         }
     }
 
-    for alarm in alarms.iter_mut().filter(|alarm| alarm.known.is_none()) {
+    // Without an episode, nothing connects Kafka's damage with the model's.
+    for alarm in alarms.iter_mut().filter(|it| it.known.is_none() && it.episode.is_some()) {
         alarm.known = finding_on_model(series, alarm).or_else(|| finding_alone(series, alarm));
     }
 }
@@ -55,7 +57,10 @@ fn finding_on_model(scenario: &Scenario, alarm: &Alarm) -> Option<String> {
         return None;
     }
 
-    let is_beside = |other: &Alarm| alarm.episode.is_some() && other.episode == alarm.episode;
+    // The reference model names no defect, so another rule in the same episode must. For all other
+    // rules, the judge has already decided whether a known defect is the cause.
+    let is_promise = alarm.cause.starts_with(Rule::BrokenPromise.name());
+    let is_beside = |other: &Alarm| is_promise && other.episode == alarm.episode;
     let mut related = alarms.into_iter().filter(|other| is_same(other) || is_beside(other));
     if let Some(name) = related.find_map(|other| other.known) {
         return Some(name);

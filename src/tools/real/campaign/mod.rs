@@ -111,7 +111,7 @@ impl RealCampaign {
             let (report, played) = bench.play((part, 0), &folder, seed)?;
             let mut examined = Examined::of(part, &played.outcome, &report, played.server_logs());
             if let Some(failure) = played.failure() {
-                examined.give_up(failure);
+                examined.note_problem(failure);
             }
             Ok(examined)
         })?;

@@ -1,5 +1,9 @@
 //! The model stands in for Kafka here, with planted defects and planted lines in its logs.
 
+use faultline_judge::breach::Breach;
+use faultline_judge::check::Anomalies;
+use faultline_judge::{EventId, Rule, Ruling, RunOutcome, Violation, findings_on_kafka};
+use faultline_protocol::TopicPartition;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::JudgedRun;
 use faultline_runner::run::{RunOptions, run_one};
@@ -50,9 +54,18 @@ fn with_defect(scenario: &Scenario) -> Scenario {
     scenario
 }
 
+/// A drawn election is sometimes not needed, which would make the number of episodes vary.
+fn run_without_rejections(scenario: &Scenario) -> RunOutcome {
+    let mut outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
+    for fault in &mut outcome.faults {
+        fault.refused = None;
+    }
+    outcome
+}
+
 /// Judges the model as Kafka is judged. A broker logs `log` in the third episode, if there is one.
 fn stand_in(scenario: &Scenario, log: &str) -> io::Result<Examined> {
-    let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
+    let outcome = run_without_rejections(scenario);
     let report = JudgedRun::on_kafka(scenario, 0, &outcome, String::new());
     let logged = match steps(scenario).get(3) {
         Some(step) => lines(outcome.started_at + step.begins, log),
@@ -75,6 +88,43 @@ fn a_healthy_cluster_counts_each_step_after_its_start_and_saves_nothing() {
     let longer = faultline_scenario::parse("", "", &(render(&scenario, &[]) + idle)).unwrap();
     assert_eq!(steps(&longer).len(), steps(&scenario).len() + 1);
     assert_eq!(stand_in(&longer, "").unwrap().episodes, played.episodes);
+}
+
+#[test]
+fn a_step_whose_request_was_rejected_is_no_episode() {
+    let scenario = series(Profile::Replication, 1);
+    let mut outcome = run_without_rejections(&scenario);
+    let report = JudgedRun::figures(&scenario, 0, &outcome);
+    let all = Examined::of(&scenario, &outcome, &report, []).episodes;
+
+    outcome.faults.last_mut().unwrap().refused = Some("ELECTION_NOT_NEEDED".to_owned());
+    assert_eq!(Examined::of(&scenario, &outcome, &report, []).episodes, all - 1);
+}
+
+/// On Kafka, the findings `lost-revocation` and `late-out-of-range` are ruled "not known".
+#[test]
+fn each_broken_rule_is_an_alarm_even_if_the_judge_cannot_see_its_cause() {
+    let scenario = series(Profile::Replication, 1);
+    let mut outcome = run_without_rejections(&scenario);
+    let mut report = JudgedRun::figures(&scenario, 0, &outcome);
+
+    for &rule in Rule::ALL.iter().filter(|rule| rule.is_seen_on_kafka()) {
+        outcome.violations = vec![Violation {
+            rule,
+            event: EventId::FIRST,
+            at: outcome.started_at + steps(&scenario)[2].begins,
+            subject: TopicPartition::new("orders", 0).into(),
+            breach: Breach::UnownedTooLong { group: "billing".to_owned(), seconds: 60 },
+            ruling: Ruling::Bug("planted".to_owned()),
+        }];
+        report.checks.findings =
+            findings_on_kafka(&scenario.variants[0], &outcome, &Anomalies::default());
+
+        let alarms = Examined::of(&scenario, &outcome, &report, []).alarms;
+        assert_eq!(alarms.len(), 1, "{rule:?}");
+        assert_eq!(alarms[0].episode, Some(2), "{rule:?}");
+        assert_eq!(alarms[0].known, None, "{rule:?}");
+    }
 }
 
 #[test]
@@ -104,6 +154,9 @@ fn a_broken_promise_is_replayed_alone_and_is_an_alarm_whatever_the_model_does() 
     let of_release = with_defect(&series(Profile::Transactions, played.seed));
     let on_both = campaign.search(&of_release, defective).unwrap();
     assert_eq!(repeated(&on_both).unwrap().known.as_deref(), Some(PLANTED.name()));
+
+    let undated = Vec::from_iter(on_both.alarms.iter().filter(|it| it.episode.is_none()));
+    assert!(undated.iter().all(|it| it.known.is_none()), "{undated:?}");
 }
 
 #[test]
@@ -118,7 +171,7 @@ fn a_stuck_cluster_is_an_alarm_unless_faultline_has_failed() {
     assert_eq!(examined.episodes, 0);
     assert_eq!(examined.alarms[0].cause, "unfinished");
 
-    examined.give_up("its tracer has ended");
+    examined.note_problem("its tracer has ended");
     assert_eq!(examined.alarms, []);
 }
 
