@@ -24,6 +24,16 @@ use self::audit::Audit;
 use super::kafka::directory_in_memory;
 use super::missing::{missing_for, missing_in_cluster};
 
+/// The seeds use these profiles in turn. Kafka cannot play a mirror.
+const PROFILES: [Profile; 6] = [
+    Profile::Replication,
+    Profile::Storage,
+    Profile::Groups,
+    Profile::Transactions,
+    Profile::All,
+    Profile::Share,
+];
+
 /// The rules that rest on inferred events alone.
 const REPLICATION_RULES: [Rule; 4] =
     [Rule::LogMatching, Rule::LeaderCompleteness, Rule::CandidateCompleteness, Rule::StrongIsr];
@@ -94,7 +104,7 @@ fn inferred_events_are_the_true_ones() {
     let mut mistakes = Vec::new();
     let mut compared = BTreeMap::<_, usize>::new();
     for seed in 1..=sweep(40, 300) {
-        let profile = Profile::OF_ONE_CLUSTER[seed as usize % Profile::OF_ONE_CLUSTER.len()];
+        let profile = PROFILES[seed as usize % PROFILES.len()];
         let Some(scenario) = generated(profile, seed) else { continue };
 
         let audit = observe(&scenario).audit;
@@ -125,7 +135,8 @@ fn observe_without_mistakes(text: &str) -> RunOutcome {
 
 #[test]
 fn replica_that_returns_empty_is_seen_before_it_fetches() {
-    let outcome = observe_without_mistakes(include_str!("../testdata/moved-back-loses-all.toml"));
+    let text = include_str!("../../../../../scenarios/reassignment/moved-back-loses-all.toml");
+    let outcome = observe_without_mistakes(text);
     let mut rules = outcome.violations.iter().map(|violation| violation.rule);
     assert!(rules.contains(&Rule::CandidateCompleteness));
 }
