@@ -10,15 +10,15 @@ use faultline_judge::{Cause, Damage, Rule, Ruling};
 use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric};
 use faultline_statement::words::count;
 use faultline_timeline::{Figure, seconds};
-use serde::Serialize;
 use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize};
 
 use crate::JudgedRun;
 use crate::conclusion::Facts;
 
 /// The result of all expectations of a run, a topic or a scenario. It is serialized under the names
 /// that the key `claim` has always had.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expectations {
     /// `[expect]` says nothing.

@@ -5,7 +5,7 @@
 //! the program.
 //!
 //! `mutated scenario MUTANT FILE` runs all variants of a scenario. It prints a line of JSON:
-//! whether `[expect]` is met, and the problems of the runs.
+//! the result of `[expect]`, and the problems of the runs.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -40,9 +40,9 @@ fn run_scenario(file: &Path) {
         runs.push(JudgedRun::of(&scenario, variant, &outcome));
     }
 
-    let is_met = Expectations::of(&runs) == Expectations::Met;
+    let expectations = Expectations::of(&runs);
     let problems = Vec::from_iter(runs.iter().flat_map(|run| &run.conclusion.problems));
-    println!("{}", serde_json::json!({ "is_met": is_met, "problems": problems }));
+    println!("{}", serde_json::json!({ "expectations": expectations, "problems": problems }));
 }
 
 fn run_seeds(profile: Profile, mutant: Option<usize>, seeds: &[String]) {

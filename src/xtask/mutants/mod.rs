@@ -5,7 +5,7 @@
 //! seeds, until one raises an alarm.
 //!
 //! A miss means little if the mutant is harmless. So a mutant can have a scenario in
-//! `tests/fixtures/mutants`, whose `[expect]` must be met without the mutant, and not with it.
+//! `tests/fixtures/mutants`, whose `[expect]` must be met without the mutant, and fail with it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
+use faultline_report::Expectations;
 use faultline_runner::pool::cores;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -78,8 +79,15 @@ struct Run {
 /// The line that `driver.rs` prints for a scenario.
 #[derive(Deserialize)]
 struct ScenarioResult {
-    is_met: bool,
+    expectations: Expectations,
     problems: Vec<String>,
+}
+
+impl ScenarioResult {
+    /// An expectation that was not checked is no evidence of harm.
+    fn shows_harm(&self) -> bool {
+        self.expectations == Expectations::Failed
+    }
 }
 
 /// Returns whether every scenario shows the harm of its mutant, and every mutant was found that is
@@ -254,16 +262,17 @@ fn check_scenario(copy: &Path, number: usize, name: &str) -> Result<bool> {
     }
 
     let clean: ScenarioResult = run_driver(copy, "scenario", None, &file)?;
-    if !clean.is_met {
+    if clean.expectations != Expectations::Met {
         println!("{file} fails without its mutant: {}", clean.problems.join("; "));
         return Ok(false);
     }
 
     let mutated: ScenarioResult = run_driver(copy, "scenario", Some(number), &file)?;
-    if mutated.is_met {
-        println!("{file} shows no harm, because its expectations are also met with its mutant.");
+    if !mutated.shows_harm() {
+        let result = mutated.expectations.text();
+        println!("{file} shows no harm, because its expectations are {result} with its mutant.");
     }
-    Ok(!mutated.is_met)
+    Ok(mutated.shows_harm())
 }
 
 /// Runs the seeds on all cores, and returns the runs in the order of `seeds`. With a mutant, they
@@ -326,6 +335,18 @@ fn run_driver<T: DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
+    use super::{Expectations, ScenarioResult};
+
+    #[test]
+    fn only_a_failed_expectation_shows_harm() {
+        use Expectations::{Failed, Met, PartlyChecked, Unchecked};
+        for expectations in [Met, PartlyChecked, Unchecked, Failed] {
+            let line = serde_json::json!({ "expectations": expectations, "problems": [] });
+            let result: ScenarioResult = serde_json::from_value(line).unwrap();
+            assert_eq!(result.shows_harm(), expectations == Failed);
+        }
+    }
+
     #[test]
     fn every_mutant_finds_its_text() {
         super::mutated_files(&super::catalogue().unwrap()).unwrap();
