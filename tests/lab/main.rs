@@ -3,6 +3,7 @@
 
 mod budget;
 mod calm;
+mod calm_twins;
 mod cost;
 mod drawn_answers;
 mod experiments;

@@ -2,7 +2,7 @@
 //! stopped. After a failure, it may go back as far as the last confirmed commit.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::ops::Range;
 
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::Placement;
@@ -14,7 +14,7 @@ use faultline_world::name::Name;
 
 use super::logs::{Fate, View};
 use super::topics::first_partition;
-use super::{Kept, Now, PROMPTLY, Sight};
+use super::{CalmRun, Kept, Now, PROMPTLY, Sight};
 
 pub struct Group<'a> {
     name: Name,
@@ -28,6 +28,8 @@ pub struct Group<'a> {
     has_jumped: bool,
     /// An administrator has moved it, so an input may have any number of outputs.
     was_reset: bool,
+    /// See [`CalmRun::replacements`].
+    replacements: Vec<Range<Time>>,
 }
 
 struct Member<'a> {
@@ -75,7 +77,7 @@ struct Progress {
 }
 
 impl<'a> Group<'a> {
-    pub fn new(name: Name) -> Group<'a> {
+    pub fn new(run: CalmRun<'_>, name: Name) -> Group<'a> {
         Group {
             name,
             members: BTreeMap::new(),
@@ -84,6 +86,7 @@ impl<'a> Group<'a> {
             busy_at: Time::ZERO,
             has_jumped: false,
             was_reset: false,
+            replacements: run.replacements(&name),
         }
     }
 
@@ -174,9 +177,17 @@ impl<'a> Group<'a> {
         }
     }
 
+    fn is_replacing_member(&self, now: Now<'_>) -> bool {
+        self.replacements.iter().any(|period| period.contains(&now.at))
+    }
+
     /// A new coordinator knows the members, so the exit of a server is no reason to rebalance.
     fn may_rebalance(&self, now: Now<'_>) -> bool {
         use AdminAction::{CreatePartitions, CreateTopic, DeleteTopic};
+        if self.is_replacing_member(now) {
+            return true;
+        }
+
         now.step.changes.iter().any(|change| match change {
             Change::Work => false,
             // A member whose transaction times out may restart.
@@ -370,19 +381,17 @@ impl<'a> Group<'a> {
     fn seek(&mut self, now: Now<'_>, name: Name, partition: Name, offset: i64) -> Kept {
         let log = self.view(now, partition);
         let what = format!("the new position of {name}");
-        match self.members[&name].plan.seek.map(|seek| seek.to) {
-            Some(SeekTo::Beginning) => log.check_time(&what, offset, Time::ZERO..Time::ZERO)?,
-            Some(SeekTo::End) => log.check_end(&what, offset)?,
-            Some(SeekTo::Time(time)) => {
-                // Timestamps are whole milliseconds.
-                let error = Duration::from_millis(2);
-                let period = now.origin + time.saturating_sub(error)..now.origin + time + error;
-                log.check_time(&what, offset, period)?;
+        if let Some(seek) = self.members[&name].plan.seek {
+            match seek.to {
+                SeekTo::Beginning => log.check_time(&what, offset, Time::ZERO..Time::ZERO)?,
+                SeekTo::End => log.check_end(&what, offset)?,
+                SeekTo::Time(time) => {
+                    log.check_lookup(&what, offset, time, now.origin + seek.at)?
+                }
             }
-            None => {}
         }
 
-        self.jump(name, partition, offset);
+        self.jump(now, name, partition, offset);
         Ok(())
     }
 
@@ -403,11 +412,12 @@ impl<'a> Group<'a> {
             log.check_next(name, from, to)?;
         }
 
-        self.jump(name, partition, to);
+        self.jump(now, name, partition, to);
         Ok(())
     }
 
-    fn jump(&mut self, name: Name, partition: Name, offset: i64) {
+    fn jump(&mut self, now: Now<'_>, name: Name, partition: Name, offset: i64) {
+        self.postpone_automatic_commit(now, partition);
         self.advance(name, partition, offset);
         let progress = self.partitions.entry(partition).or_default();
         if progress.reader == Some(name) {
@@ -455,6 +465,14 @@ impl<'a> Group<'a> {
         for progress in self.partitions.values_mut() {
             progress.inspected = progress.confirmed;
         }
+        if now.step.has_outage() || now.step.moves_leaders() {
+            for partition in now.topics.all_partitions() {
+                self.postpone_automatic_commit(now, partition);
+            }
+        }
+        if self.is_replacing_member(now) {
+            return Ok(());
+        }
 
         let group = self.name;
         let running = Vec::from_iter(self.members.values().filter(|member| member.is_running));
@@ -473,6 +491,17 @@ impl<'a> Group<'a> {
             ensure!(!is_overdue, Settles, partition, "{group} has not committed offset {next}");
         }
         check_balance(&running)
+    }
+
+    /// An automatic commit leaves out a position that is being validated or looked up, and the next
+    /// one comes a whole interval later (`SubscriptionState.allConsumed`).
+    fn postpone_automatic_commit(&mut self, now: Now<'_>, partition: Name) {
+        let Some(progress) = self.partitions.get_mut(&partition) else { return };
+        let Some(reader) = progress.reader else { return };
+        let config = self.members[&reader].config;
+        if config.enable_auto_commit && progress.commit_due.is_some() {
+            progress.commit_due = Some(now.at + config.auto_commit_interval + PROMPTLY);
+        }
     }
 
     pub fn check_offsets(&self, now: Now<'_>, offsets: &BTreeMap<Name, i64>) -> Kept {

@@ -292,6 +292,20 @@ impl<'a> View<'a> {
         self.check_time(what, offset, self.now.origin + self.now.step.begins..self.now.at)
     }
 
+    /// Checks a seek to a `time` of the scenario's clock. If the log had no such record when it was
+    /// asked, the application seeks to the end, which may have grown since.
+    pub fn check_lookup(self, what: &str, offset: i64, time: Duration, asked: Time) -> Kept {
+        // Timestamps are whole milliseconds.
+        let error = Duration::from_millis(2);
+        let period = self.now.origin + time.saturating_sub(error)..self.now.origin + time + error;
+
+        let must_find = self.owed(0..self.stable_end(asked)).any(|(_, own)| own.sent > period.end);
+        if !must_find && self.check_end(what, offset).is_ok() {
+            return Ok(());
+        }
+        self.check_time(what, offset, period)
+    }
+
     /// Checks that an offset divides the records from before a period and those from after it.
     pub fn check_time(self, what: &str, offset: i64, period: Range<Time>) -> Kept {
         let stable = self.stable_end(self.now.origin + self.now.step.begins);

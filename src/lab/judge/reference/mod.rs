@@ -37,6 +37,7 @@ mod topics;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use faultline_protocol::TopicPartition;
@@ -44,7 +45,7 @@ use faultline_scenario::calm::{Change, Step};
 use faultline_scenario::{AdminAction, Role, Variant, Workload};
 use faultline_trace::history::History;
 use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{Phase, TraceKind};
+use faultline_trace::{MemberEvent, Phase, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
@@ -58,6 +59,8 @@ use crate::breach::Breach;
 
 /// In a settled cluster, a call ends and a record reaches its readers within this time.
 const PROMPTLY: Duration = Duration::from_millis(1_500);
+/// Within this time, the session of a dead member ends, and its group rebalances.
+const REPLACEMENT: Duration = Duration::from_secs(5);
 
 /// Whether a change leaves all members, leaders and partitions as they are.
 fn is_quiet(change: &Change) -> bool {
@@ -197,6 +200,23 @@ impl<'a> CalmRun<'a> {
         self.variant.workloads.iter().find(|workload| workload.name == name)
     }
 
+    /// The periods in which a group replaces a member that has died of an outage, because its
+    /// transaction had timed out. That second failure may outlast the step.
+    fn replacements(self, group: &str) -> Vec<Range<Time>> {
+        let mut periods = Vec::new();
+        for Seen { at, client, sight } in self.seen {
+            let Sight::Event(TraceKind::Member(MemberEvent::Ended { closed: false, .. })) = sight
+            else {
+                continue;
+            };
+            let Some(member) = self.client(client).and_then(Workload::membership) else { continue };
+            if member.group == group && member.output.is_some() && self.step(*at).has_outage() {
+                periods.push(*at..*at + REPLACEMENT);
+            }
+        }
+        periods
+    }
+
     /// Whether a reader gets only committed records. The final reader does.
     fn reads_committed(self, name: &str) -> bool {
         let Some(client) = self.client(name) else { return true };
@@ -228,7 +248,7 @@ impl<'a> Model<'a> {
             if client.sharing().is_some() {
                 shares.entry(name).or_insert_with(|| ShareGroup::new(run, name, client));
             } else {
-                groups.entry(name).or_insert_with(|| Group::new(name)).add(client);
+                groups.entry(name).or_insert_with(|| Group::new(run, name)).add(client);
             }
         }
 

@@ -115,9 +115,6 @@ impl Write<'_> {
             return false;
         };
 
-        let mut changes = self.steps(run).iter().flat_map(|step| &step.changes);
-        let may_rebalance =
-            self.client.membership().is_some() && changes.any(|change| !is_quiet(change));
         let has_rival = run.variant.workloads.iter().any(|other| {
             other.name != self.client.name
                 && other.transactional_id().as_ref() == Some(&id)
@@ -125,7 +122,14 @@ impl Write<'_> {
                 && run.origin + other.start <= self.ended
                 && !self.succeeds(run, other)
         });
-        self.may_time_out(run, timeout) || has_rival || may_rebalance
+        self.may_time_out(run, timeout) || has_rival || self.may_meet_rebalance(run)
+    }
+
+    fn may_meet_rebalance(&self, run: CalmRun<'_>) -> bool {
+        let Some(member) = self.client.membership() else { return false };
+        let mut changes = self.steps(run).iter().flat_map(|step| &step.changes);
+        changes.any(|change| !is_quiet(change))
+            || run.replacements(&member.group).iter().any(|period| period.contains(&self.ended))
     }
 
     /// What all callers saw while it ran.

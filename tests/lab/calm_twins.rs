@@ -1,0 +1,96 @@
+//! Former false alarms of the reference model. Each has a twin: the same run without the fact that
+//! permits it. The twin must still break its promise, which also shows that the case was reached.
+
+use std::time::Duration;
+
+use faultline_judge::reference::{CalmRun, Seen, Sight};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{Role, Variant, calm, parse};
+use faultline_trace::{MemberEvent, TraceKind};
+
+/// What the model is told about a run.
+struct Evidence {
+    variant: Variant,
+    seen: Vec<Seen>,
+}
+
+/// Runs one seed after another, until the twin of a run is reported with `message`.
+fn check(file: &str, make_twin: fn(&mut Evidence), message: &str) {
+    let file = parse("calm", "", file).expect("it is valid");
+    let variant = &file.variants[0];
+    let steps = &calm::steps(variant, None).expect("it is calm");
+
+    for seed in file.seed..file.seed + 100 {
+        let outcome = run_one(&file, 0, seed, RunOptions::default());
+        let seen = outcome.seen.as_ref().expect("it was compared");
+        let history = &outcome.history;
+        let run = CalmRun { variant, steps, origin: outcome.started_at, history, seen };
+        run.check().unwrap_or_else(|found| panic!("seed {seed}: {}", found.breach));
+
+        let mut evidence = Evidence { variant: variant.clone(), seen: seen.to_vec() };
+        make_twin(&mut evidence);
+        let twin = CalmRun { variant: &evidence.variant, seen: &evidence.seen, ..run };
+        if twin.check().is_err_and(|found| found.breach.to_string().contains(message)) {
+            return;
+        }
+    }
+    panic!("no twin was reported with `{message}`");
+}
+
+/// The small calm file with a short load, a late fault, and a member that seeks.
+fn file_with_seek(at: &str, to: &str) -> String {
+    include_str!("../fixtures/calm.toml")
+        .replace("records = 200", "records = 30")
+        .replace("at = \"5s\"", "at = \"12s\"")
+        .replace("\ngroup =", &format!("\nseek-at = {at:?}\nseek-to = {to:?}\ngroup ="))
+}
+
+#[test]
+fn only_the_death_of_a_member_lets_its_group_settle_after_the_step() {
+    let close_cleanly = |evidence: &mut Evidence| {
+        for seen in &mut evidence.seen {
+            let Sight::Event(TraceKind::Member(event)) = &mut seen.sight else { continue };
+            if let MemberEvent::Ended { closed, .. } = event {
+                *closed = true;
+            }
+        }
+    };
+    check(include_str!("../fixtures/member-dies-after-outage.toml"), close_cleanly, "has 0 owners");
+}
+
+#[test]
+fn only_an_automatic_commit_may_be_late_after_an_invalid_position() {
+    let commit_manually = |evidence: &mut Evidence| {
+        for client in &mut evidence.variant.workloads {
+            if let Some(config) = client.consumer_config_mut() {
+                config.enable_auto_commit = false;
+            }
+        }
+    };
+
+    let with_outage = include_str!("../fixtures/commit-meets-validation.toml");
+    check(with_outage, commit_manually, "has not committed");
+    check(&file_with_seek("4900ms", "end"), commit_manually, "has not committed");
+}
+
+#[test]
+fn a_postponed_commit_must_still_come() {
+    let never_commit = |evidence: &mut Evidence| {
+        evidence.seen.retain(|own| !matches!(own.sight, Sight::Event(TraceKind::Committed { .. })));
+    };
+
+    let quiet_step = "[[fault]]\nat = '26s'\ndo = 'delete-records'\ntarget = 'orders'\n";
+    check(&(file_with_seek("4900ms", "end") + quiet_step), never_commit, "has not committed");
+}
+
+#[test]
+fn a_seek_to_a_time_may_pass_only_records_that_its_lookup_could_not_find() {
+    let look_up_later = |evidence: &mut Evidence| {
+        for client in &mut evidence.variant.workloads {
+            if let Role::GroupMember { membership, .. } = &mut client.role {
+                membership.seek.as_mut().expect("it seeks").at += Duration::from_secs(3);
+            }
+        }
+    };
+    check(&file_with_seek("1s", "1100ms"), look_up_later, "on the wrong side");
+}
