@@ -289,7 +289,13 @@ impl ClusterState {
     ) -> Option<Cause> {
         match reason {
             ResetReason::OutOfRangeAtFollower => Some(Cause::LateOutOfRange),
-            ResetReason::StaleLeader => Some(Cause::RebootstrapRewinds),
+            ResetReason::StaleLeader => {
+                // The rightful leader of a recreated topic also has an older epoch than the
+                // position. A real run does not show the epochs, but it shows the recreation.
+                let is_deposed =
+                    if self.is_real { id.nth <= 1 } else { self.has_believed_deposed(client, id) };
+                if is_deposed { Some(Cause::RebootstrapRewinds) } else { None }
+            }
             ResetReason::OutOfRange if self.cannot_detect_deposed_leader(client, id) => {
                 let partition = self.known(id)?;
                 let mut deposed = partition.leaders_before(partition.leader_epoch);
@@ -318,15 +324,20 @@ impl ClusterState {
     /// Whether the client keeps no leader epochs, or has just asked an old leader for a position
     /// that has none.
     fn cannot_detect_deposed_leader(&self, client: Name, id: TopicPartition) -> bool {
+        self.settings.client_is(client, |consumer| consumer.skips_validation)
+            || self.has_believed_deposed(client, id)
+    }
+
+    /// Whether the leader that last rejected the client's position has a successor.
+    fn has_believed_deposed(&self, client: Name, id: TopicPartition) -> bool {
         let believed = self
             .decisions
             .positions
             .get(&(client, id.plain()))
             .and_then(|position| position.believed);
-        self.settings.client_is(client, |consumer| consumer.skips_validation)
-            || believed
-                .zip(self.known(id))
-                .is_some_and(|(believed, partition)| believed < partition.leader_epoch)
+        believed
+            .zip(self.known(id))
+            .is_some_and(|(believed, partition)| believed < partition.leader_epoch)
     }
 
     /// An operator has asked to move a group to `to` in a topic or a partition. That may take

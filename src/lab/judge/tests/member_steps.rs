@@ -105,6 +105,24 @@ impl Story {
         }
     }
 
+    /// `c3 validates 2 0`: the leader of epoch 0 moves a position of epoch 1 from offset 2 to 0.
+    pub(super) fn validate(&mut self, consumer: &str, step: &Step) {
+        let partition = step.partition();
+        let position = |step| Observation::Detail(Detail::Position(partition, step));
+
+        let epoch = LeaderEpoch(1);
+        let end = Offset(step.at(3));
+        let validated = PositionStep::Validated {
+            epoch,
+            leader_epoch: LeaderEpoch(0),
+            end: (LeaderEpoch(0), end),
+            position: Offset(step.at(2)),
+            next: Some(end),
+        };
+        self.observe(consumer, position(PositionStep::Read { epoch, leader_epoch: epoch }));
+        self.observe(consumer, position(validated));
+    }
+
     fn of_reading_member(&mut self, who @ (_, member): (&str, &str), step: &Step) {
         let partition = step.partition();
         let position = |step| Observation::Detail(Detail::Position(partition, step));

@@ -704,6 +704,7 @@ impl Story {
                     )
                 });
             }
+            "validates" => self.validate(client, step),
             "resets" => {
                 let reason = match step.words[4] {
                     "by-leader" => ResetReason::OutOfRange,

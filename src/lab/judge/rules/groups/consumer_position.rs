@@ -64,9 +64,9 @@ pub fn check_start(
 pub(crate) struct Position {
     epoch: LeaderEpoch,
     confirmed_in: LeaderEpoch,
-    /// The epoch of the leader that last called a position out of range, if that position had no
-    /// epoch to validate. A seek and a reset give it none (`SubscriptionState.seekUnvalidated`),
-    /// and neither does a commit after them.
+    /// The epoch of the leader that last reported a truncation, or that called a position out of
+    /// range which had no epoch to validate. A seek and a reset give it none
+    /// (`SubscriptionState.seekUnvalidated`), and neither does a commit after them.
     pub believed: Option<LeaderEpoch>,
 }
 
@@ -101,6 +101,9 @@ impl Position {
             } => {
                 self.epoch = if end < position { end_epoch } else { epoch };
                 self.confirmed_in = leader_epoch;
+                if next != Some(position) {
+                    self.believed = Some(leader_epoch);
+                }
 
                 // The leader responds with the highest epoch up to the requested one.
                 if epoch != before.epoch || epoch < end_epoch {
