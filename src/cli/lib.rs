@@ -178,7 +178,7 @@ pub struct RunArgs {
     #[arg(long, value_enum, default_value_t = RunFormat::Human)]
     pub format: RunFormat,
     /// Also save the trace of all events, or the history of client operations, for the runs that a
-    /// page shows. With --on, keep both and the logs of the servers, even if the runs agree.
+    /// page shows. With --on, real runs always keep both, and the logs of the servers.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
     pub keep: Vec<Keep>,
     /// Print every figure and every explanation, however long.
