@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use faultline_real::agreement::Agreement;
 use faultline_real::comparison::Bench;
 use faultline_real::nodes::Software;
 use serde_json::{Value, json};
@@ -144,6 +145,17 @@ fn former_differences_are_gone() {
     }
 }
 
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_controller_and_a_coordinator_decide_as_the_model_does() {
+    for name in
+        ["min-isr-change-clears-elr", "crash-versus-close --variant session.timeout.ms=6000"]
+    {
+        let (_, runs) = real_runs("", name);
+        assert_eq!(runs[0]["agreement"], "agrees", "{name}: {runs:?}");
+    }
+}
+
 /// FIXME: the model should measure the lag of followers with the wall clock, as Kafka does.
 #[test]
 #[ignore = "it needs Apache Kafka"]
@@ -208,10 +220,10 @@ fn a_planted_defect_differs() {
     };
     let (dir, say) = (tempfile::tempdir().unwrap(), |line: &str| eprintln!("{line}"));
     let software = Software::find(None, false, &say).unwrap();
-    let bench = Bench { software: &software, is_given: true, say: &say };
+    let bench = Bench { software: &software, say: &say };
     let compare =
         |defects| bench.compare((&scenario(defects), 0), 1, &dir.path().join("real")).unwrap().0;
-    assert!(compare("").agreement.has_same_outcome());
+    assert!(matches!(compare("").agreement, Agreement::Agrees | Agreement::SameOutcome));
     let planted = compare("'ack-after-leader'");
     assert!(planted.figures.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");
     assert!(planted.files.unwrap().join("seed-1/broker-1.log").exists());

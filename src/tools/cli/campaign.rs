@@ -89,7 +89,7 @@ fn play(
     let counted_ms = AtomicU64::new(processor_ms());
     for_each(jobs, next, |block| {
         let say = |what: &str| inform(&format!("seed {}: {what}", campaign.first_seed + block));
-        let mut played = campaign.play(Bench { software, is_given: true, say: &say }, block, out);
+        let mut played = campaign.play(Bench { software, say: &say }, block, out);
         match &mut played {
             Ok(played) => {
                 let now_ms = processor_ms();

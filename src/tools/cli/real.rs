@@ -233,8 +233,7 @@ fn compare<'a>(
 
     if needs.is_none() {
         let title = done.title();
-        let bench =
-            Bench { software, is_given: true, say: &|what| inform(&format!("{title}: {what}")) };
+        let bench = Bench { software, say: &|what| inform(&format!("{title}: {what}")) };
         let out = faultline_cli::folders::of_scenario(args.out.as_deref(), &scenario.name);
         let directory = out.join(format!("kafka-{}", variant + 1));
         let compared = bench.compare((scenario, variant), task.seed, &directory);

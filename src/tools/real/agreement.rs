@@ -2,11 +2,12 @@
 //!
 //! Both sides are measured in the same way, with [`JudgedRun::on_kafka`]. A figure that follows
 //! from a rule differs as soon as one real run contradicts it. A figure that comes from a race
-//! differs only if it is far from the model's range on `REAL_RUNS` seeds. More seeds of the model
-//! can only widen that range.
+//! differs only if it is far from the model's range on `REAL_RUNS` seeds. Each real run has its
+//! own range, so the seeds for a later run cannot excuse an earlier one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use faultline_judge::{Ruling, RunOutcome};
 use faultline_protocol::ErrorCode;
@@ -225,38 +226,42 @@ pub struct Figure {
     pub kind: Kind,
     /// It follows from rules, so it has no tolerance.
     pub is_exact: bool,
-    /// Zero is far from it, because the scenario is meant to show it.
+    /// Zero is far from it, because the model shows it with the user's own seed.
     #[serde(skip)]
     pub is_required: bool,
-    /// The range of the simulated seeds.
+    /// The range of all simulated seeds.
     pub least: u64,
     pub most: u64,
     /// The value in each real run.
     pub real: Vec<u64>,
+    /// For each real run, the range of the seeds with which it is compared.
+    #[serde(skip)]
+    pub ranges: Vec<RangeInclusive<u64>>,
     #[serde(skip)]
     pub tolerance: Tolerance,
 }
 
 impl Figure {
-    /// Whether a real value is outside the simulated range and its tolerance.
-    fn is_far(&self, value: u64) -> bool {
-        let Figure { least, most, tolerance, .. } = *self;
+    /// Whether the value of a real run is outside its simulated range and the tolerance.
+    fn is_far(&self, run: usize) -> bool {
+        let value = self.real[run];
         if self.is_required && value == 0 {
             return true;
         }
 
+        let (least, most) = self.ranges[run].clone().into_inner();
         let widened = |[below, above]: [u64; 2], slack: u64| {
             ((least - least * below / 100).saturating_sub(slack), most + most * above / 100 + slack)
         };
         let (low, high) = match self.kind {
             Kind::Count if !self.is_exact && most > 0 => {
-                let (percentages, records) = tolerance.counts;
+                let (percentages, records) = self.tolerance.counts;
                 let (low, high) = widened(percentages, records);
                 // Zero stays far, unless a simulated seed has it too.
                 (low.max(least.min(1)), high)
             }
             Kind::Millis => {
-                let (percent, milliseconds) = tolerance.times;
+                let (percent, milliseconds) = self.tolerance.times;
                 widened([percent, percent], milliseconds)
             }
             Kind::Count | Kind::Fatal | Kind::Error => (least, most),
@@ -271,11 +276,11 @@ impl Figure {
             return false;
         }
 
-        let mut real = self.real.iter();
+        let mut runs = 0..self.real.len();
         if self.is_exact {
-            real.any(|value| self.is_far(*value))
+            runs.any(|run| self.is_far(run))
         } else {
-            real.all(|value| self.is_far(*value))
+            runs.all(|run| self.is_far(run))
         }
     }
 
@@ -304,7 +309,13 @@ impl Figure {
     }
 }
 
-/// Returns every figure that is above zero on one side.
+/// A real run, and the seeds of the model with which it is compared.
+pub(crate) struct Trial {
+    pub real: Seen,
+    pub simulated: Vec<Seen>,
+}
+
+/// Returns every figure that is above zero on one side. All real runs share the simulated seeds.
 pub fn figures(
     scenario: &Scenario,
     variant: usize,
@@ -312,7 +323,20 @@ pub fn figures(
     real: &[Seen],
     tolerance: Tolerance,
 ) -> Vec<Figure> {
-    let all = simulated.iter().chain(real).flat_map(|seen| &seen.figures);
+    let trials =
+        real.iter().map(|real| Trial { real: real.clone(), simulated: simulated.to_vec() });
+    figures_of_trials(scenario, variant, &Vec::from_iter(trials), tolerance)
+}
+
+/// Returns every figure that is above zero on one side of any trial.
+pub(crate) fn figures_of_trials(
+    scenario: &Scenario,
+    variant: usize,
+    trials: &[Trial],
+    tolerance: Tolerance,
+) -> Vec<Figure> {
+    let runs = || trials.iter().flat_map(|trial| trial.simulated.iter().chain([&trial.real]));
+    let all = runs().flat_map(|seen| &seen.figures);
     let names: BTreeSet<&(Kind, String)> =
         all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
     let is_calm = is_calm(scenario, variant);
@@ -320,18 +344,29 @@ pub fn figures(
     let figure = |figure: &(Kind, String)| {
         let (kind, name) = figure.clone();
         // If one run cannot tell whether something excuses a broken rule, no excuse counts.
-        let is_undecided = simulated.iter().chain(real).any(|seen| seen.undecided.contains(&name));
+        let is_undecided = runs().any(|seen| seen.undecided.contains(&name));
         let value = |seen: &Seen| {
             if is_undecided { u64::from(seen.found.contains(&name)) } else { seen.get(figure) }
         };
-        let (least, most) = simulated.iter().map(value).minmax().into_option().unwrap_or((0, 0));
 
-        // Another seed on Kafka does not take back a harm that the model never has.
-        let is_news = most == 0 && real.iter().any(|seen| seen.witnessed.contains(&name));
+        let mut real = Vec::new();
+        let mut ranges = Vec::new();
+        let mut is_news = false;
+        for trial in trials {
+            let simulated = trial.simulated.iter().map(value);
+            let (least, most) = simulated.minmax().into_option().unwrap_or((0, 0));
+            real.push(value(&trial.real));
+            ranges.push(least..=most);
+
+            // Another seed on Kafka does not take back a harm that the model never has.
+            is_news |= most == 0 && trial.real.witnessed.contains(&name);
+        }
+
+        let least = ranges.iter().map(|range| *range.start()).min().unwrap_or(0);
+        let most = ranges.iter().map(|range| *range.end()).max().unwrap_or(0);
         let is_exact =
             is_news || kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
-        let real = real.iter().map(value).collect();
-        Figure { name, kind, is_exact, is_required: false, least, most, real, tolerance }
+        Figure { name, kind, is_exact, is_required: false, least, most, real, ranges, tolerance }
     };
     names.into_iter().map(figure).collect()
 }
@@ -353,7 +388,8 @@ fn is_calm(scenario: &Scenario, variant: usize) -> bool {
 #[serde(rename_all = "kebab-case", tag = "result")]
 pub enum Agreement {
     Agrees,
-    /// The figures agree, but Kafka made a decision that no seed of the model made.
+    /// The figures agree, but Kafka made a decision that no seed of the model made. That can also
+    /// be the placement of a new partition.
     SameOutcome,
     Differs {
         differences: Vec<String>,
@@ -373,11 +409,6 @@ impl Agreement {
             return Some(Agreement::Differs { differences });
         }
         if figures.iter().any(Figure::is_in_doubt) { None } else { Some(Agreement::Agrees) }
-    }
-
-    /// Whether the figures agree, whatever the decisions were.
-    pub fn has_same_outcome(&self) -> bool {
-        matches!(self, Agreement::Agrees | Agreement::SameOutcome)
     }
 
     pub fn differs(&self) -> bool {
@@ -429,6 +460,27 @@ mod tests {
         let pause = |real| result(FAULT, Kind::Millis, &[8_000], real);
         assert_eq!([pause(&[6_200]), pause(&[9_800])], ["agrees"; 2]);
         assert_eq!(pause(&[6_199, 9_801, 0]), "differs in `it`");
+    }
+
+    #[test]
+    fn the_seeds_of_one_real_run_do_not_excuse_another() {
+        let scenario =
+            faultline_scenario::parse("mine", "", &(CALM.to_owned() + FAULT)).expect("it is valid");
+        let seen = |value: u64| {
+            let mut seen = Seen::default();
+            seen.set(Kind::Count, "it", value);
+            seen
+        };
+        let result = |second_real: u64| {
+            let trials = [
+                Trial { real: seen(100), simulated: vec![seen(10)] },
+                Trial { real: seen(second_real), simulated: vec![seen(100)] },
+            ];
+            Agreement::of(&figures_of_trials(&scenario, 0, &trials, Tolerance::OF_SEEDS))
+        };
+
+        assert_eq!(result(10), None);
+        assert_eq!(result(100), Some(Agreement::Agrees));
     }
 
     #[test]

@@ -7,21 +7,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use faultline_judge::{Ruling, RunOutcome};
+use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Keep, Kept};
 use faultline_report::page::Packing;
-use faultline_report::{Divergence, JudgedRun, Verdict};
+use faultline_report::{Divergence, JudgedRun};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
-use crate::agreement::{self, Agreement, Figure, Kind, REAL_RUNS, Seen, Tolerance};
+use crate::agreement::{self, Agreement, Figure, Kind, REAL_RUNS, Seen, Tolerance, Trial};
 use crate::decisions::Decisions;
 use crate::nodes::{Placement, Played, Software, imitate, placement, play};
 
-/// The number of seeds of the model whose range the real runs are compared with. A further real
-/// run can add as many, if it places the replicas differently.
+/// The number of seeds of the model with which a real run is compared. They have its replicas.
 pub const SEEDS: usize = 20;
 
 /// Each seed of the model idles this much longer before its workloads. Together they cover ten
@@ -32,9 +31,6 @@ const IDLE_STEP: Duration = Duration::from_millis(530);
 #[derive(Clone, Copy)]
 pub struct Bench<'a> {
     pub software: &'a Software,
-    /// A user has written the scenario. So its files are always kept, all [`SEEDS`] are shown, and
-    /// what its own seed loses, skips or breaks must show on Kafka too.
-    pub is_given: bool,
     /// Receives a line of progress.
     pub say: &'a (dyn Fn(&str) + Sync),
 }
@@ -52,7 +48,7 @@ pub struct Comparison {
     /// The numbers of seeds on the model and on Kafka.
     pub seeds: usize,
     pub real_runs: usize,
-    /// The directory with the reports and logs of the real runs, if they were kept.
+    /// The directory with the reports and logs of the real runs, if there were any.
     pub files: Option<PathBuf>,
 }
 
@@ -175,7 +171,6 @@ impl Bench<'_> {
             scenario,
             variant,
             first: &first,
-            is_given: self.is_given,
             sees_retries: !self.software.has_java_client,
         };
         let mut comparison = sides.decide(play, self.say)?;
@@ -200,19 +195,7 @@ impl Bench<'_> {
             reports.swap(0, run);
         }
 
-        let shows_finding = |report: &JudgedRun| {
-            let is_open = |ruling: &Ruling| !matches!(ruling, Ruling::Expected(_));
-            report.conclusion.verdict != Verdict::AsExpected
-                || report.checks.findings.iter().any(|finding| is_open(&finding.ruling))
-        };
-        if self.is_given
-            || !comparison.agreement.has_same_outcome()
-            || reports.iter().any(shows_finding)
-        {
-            comparison.files = Some(directory.to_owned());
-        } else {
-            fs::remove_dir_all(directory)?;
-        }
+        comparison.files = Some(directory.to_owned());
         Ok((comparison, reports))
     }
 
@@ -249,7 +232,6 @@ fn save(report: &mut JudgedRun, played: &Played, directory: &Path) -> io::Result
 }
 
 /// All that is compared of one run.
-#[derive(Clone)]
 struct Measured {
     seen: Seen,
     decisions: Decisions,
@@ -262,13 +244,10 @@ impl Measured {
     }
 }
 
-/// The runs that a comparison has made so far.
-#[derive(Default)]
-struct Runs {
-    real: Vec<Seen>,
-    simulated: Vec<Seen>,
-    /// The decisions of the simulated runs. Only those with a real run's replicas can match it.
-    decisions: BTreeMap<Placement, Vec<Decisions>>,
+/// The [`SEEDS`] runs of the model that have one placement of replicas.
+struct Simulated {
+    seen: Vec<Seen>,
+    decisions: Vec<Decisions>,
 }
 
 /// A variant that is being compared.
@@ -277,8 +256,6 @@ struct Sides<'a> {
     variant: usize,
     /// The model's ordinary run of the first seed.
     first: &'a RunOutcome,
-    /// See [`Bench::is_given`].
-    is_given: bool,
     /// The Java producer does not tell its application which errors it has retried.
     sees_retries: bool,
 }
@@ -291,17 +268,12 @@ impl Sides<'_> {
         mut play: impl FnMut(&RunOutcome) -> io::Result<Result<Measured, String>>,
         say: &dyn Fn(&str),
     ) -> io::Result<Comparison> {
-        let mut runs = Runs::default();
-        if self.is_given {
-            // The ordinary run is what the user has seen, so it belongs to the model's range.
-            let own = Measured::of(self.scenario, self.variant, self.first);
-            runs.simulated.push(own.seen);
-            runs.decisions.insert(placement(self.first), vec![own.decisions]);
-        }
+        let mut trials: Vec<Trial> = Vec::new();
+        let mut simulated: BTreeMap<Placement, Simulated> = BTreeMap::new();
 
         let mut result = Comparison::impossible(String::new());
         result.agreement = loop {
-            let seed = self.first.seed.wrapping_add(runs.real.len() as u64);
+            let seed = self.first.seed.wrapping_add(trials.len() as u64);
             let ordinary = run_one(self.scenario, self.variant, seed, RunOptions::default());
             let real = match play(&ordinary)? {
                 Ok(real) => real,
@@ -309,77 +281,66 @@ impl Sides<'_> {
                     break Agreement::Incomparable { reason: format!("the run {problem}") };
                 }
             };
-            runs.real.push(real.seen);
-            self.simulate(&mut runs, &ordinary, &real.decisions);
 
-            let model = &runs.decisions[&placement(&ordinary)];
-            result.divergences.extend(real.decisions.divergence(model));
-            result.unplaced.extend(real.decisions.unplaced(model));
-            result.figures = self.figures(&runs);
+            let model =
+                simulated.entry(placement(&ordinary)).or_insert_with(|| self.simulate(&ordinary));
+            result.divergences.extend(real.decisions.divergence(&model.decisions));
+            result.unplaced.extend(real.decisions.unplaced(&model.decisions));
+
+            trials.push(Trial { real: real.seen, simulated: model.seen.clone() });
+            result.figures = self.figures(&trials);
             if let Some(agreement) = Agreement::of(&result.figures) {
                 break agreement;
             }
 
             let open = result.figures.iter().filter(|figure| figure.is_in_doubt());
             let names = open.map(|figure| &figure.name).join(", ");
-            say(&format!(
-                "far from the model on {} of {REAL_RUNS} seeds: {names}",
-                runs.real.len()
-            ));
+            say(&format!("far from the model on {} of {REAL_RUNS} seeds: {names}", trials.len()));
         };
 
-        if result.agreement == Agreement::Agrees && !result.divergences.is_empty() {
+        let has_same_decisions = result.divergences.is_empty() && result.unplaced.is_empty();
+        if result.agreement == Agreement::Agrees && !has_same_decisions {
             result.agreement = Agreement::SameOutcome;
         }
+
         result.unplaced.sort();
         result.unplaced.dedup();
-        Ok(Comparison { seeds: runs.simulated.len(), real_runs: runs.real.len().max(1), ..result })
+        Ok(Comparison { seeds: simulated.len() * SEEDS, real_runs: trials.len().max(1), ..result })
     }
 
-    /// Adds seeds of the model with the replicas of the `ordinary` run, until they cover the
-    /// figures and the `real` decisions, or until there are [`SEEDS`] of them.
-    fn simulate(&self, runs: &mut Runs, ordinary: &RunOutcome, real: &Decisions) {
-        let placement = placement(ordinary);
-        let mut model = runs.decisions.remove(&placement).unwrap_or_default();
+    /// Runs the model with the replicas of the `ordinary` run. That run comes first, because it is
+    /// the one that the user sees without `--on`.
+    fn simulate(&self, ordinary: &RunOutcome) -> Simulated {
+        let own = Measured::of(self.scenario, self.variant, ordinary);
+        let mut model = Simulated { seen: vec![own.seen], decisions: vec![own.decisions] };
 
-        while model.len() < SEEDS {
-            let wants_more = (self.is_given && runs.simulated.len() < SEEDS)
-                || model.is_empty()
-                || real.divergence(&model).is_some()
-                || !real.unplaced(&model).is_empty()
-                || self.figures(runs).iter().any(Figure::is_in_doubt);
-            if !wants_more {
-                break;
-            }
-
-            let number = model.len() as u32;
-            let seed = self.first.seed.wrapping_add(number.into());
+        for number in 1..SEEDS as u32 {
+            let seed = ordinary.seed.wrapping_add(number.into());
             let outcome =
                 imitate((self.scenario, self.variant), ordinary, seed, IDLE_STEP * number);
             let measured = Measured::of(self.scenario, self.variant, &outcome);
-            runs.simulated.push(measured.seen);
-            model.push(measured.decisions);
+            model.seen.push(measured.seen);
+            model.decisions.push(measured.decisions);
         }
-        runs.decisions.insert(placement, model);
+        model
     }
 
-    fn figures(&self, Runs { real, simulated, .. }: &Runs) -> Vec<Figure> {
+    fn figures(&self, trials: &[Trial]) -> Vec<Figure> {
         let mut figures =
-            agreement::figures(self.scenario, self.variant, simulated, real, Tolerance::OF_SEEDS);
+            agreement::figures_of_trials(self.scenario, self.variant, trials, Tolerance::OF_SEEDS);
         figures.retain(|figure| self.sees_retries || !figure.is_retry());
 
-        if self.is_given {
-            let own = &simulated[0];
-            for figure in &mut figures {
-                figure.is_required = own.is_witness_of(figure);
-            }
+        // Kafka must also show each loss, skip and broken rule of the user's own seed.
+        let own = &trials[0].simulated[0];
+        for figure in &mut figures {
+            figure.is_required = own.is_witness_of(figure);
         }
         figures
     }
 }
 
 /// Measures a run of the model as one on Kafka is measured.
-pub(crate) fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Seen {
+fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Seen {
     Seen::of(&JudgedRun::on_kafka(scenario, variant, outcome, String::new()), outcome)
 }
 
@@ -397,7 +358,7 @@ mod tests {
     }
 
     /// Runs of the scenario `real` stand in for those on Kafka.
-    fn decided(model: &Scenario, seed: u64, real: &Scenario, is_given: bool) -> Comparison {
+    fn decided(model: &Scenario, seed: u64, real: &Scenario) -> Comparison {
         let play = |ordinary: &RunOutcome| {
             // Kafka draws other delays than any seed with which it is compared.
             let outcome = imitate((real, 0), ordinary, ordinary.seed + 1_000, Duration::ZERO);
@@ -407,7 +368,6 @@ mod tests {
             scenario: model,
             variant: 0,
             first: &run_one(model, 0, seed, RunOptions::default()),
-            is_given,
             sees_retries: true,
         };
         sides.decide(play, &|_| ()).expect("nothing is written")
@@ -417,8 +377,8 @@ mod tests {
     fn a_difference_is_shown_beside_the_range_of_all_seeds() {
         let [five, four] =
             [5, 4].map(|records| scenario(&format!("acks = 'all'\nrecords = {records}")));
-        assert_eq!(decided(&five, 1, &five, false).agreement, Agreement::Agrees);
-        let details = decided(&five, 1, &four, false).details("Kafka", Figure::differs);
+        assert_eq!(decided(&five, 1, &five).agreement, Agreement::Agrees);
+        let details = decided(&five, 1, &four).details("Kafka", Figure::differs);
         assert_eq!(
             details,
             "         model, 20 seeds  Kafka\n  acked  5                4  differs\n"
@@ -434,8 +394,8 @@ mod tests {
         for expected in ["< 150ms", "> 150ms"] {
             let near = with("1ms", expected);
             let far = with("100ms", expected);
-            assert_eq!(decided(&near, 1, &near, true).agreement, Agreement::Agrees);
-            assert!(decided(&near, 1, &far, true).agreement.differs(), "{expected}");
+            assert_eq!(decided(&near, 1, &near).agreement, Agreement::Agrees);
+            assert!(decided(&near, 1, &far).agreement.differs(), "{expected}");
         }
     }
 
@@ -449,7 +409,7 @@ mod tests {
             ))
         };
         let differences = vec!["under-replicated".to_owned()];
-        let agreement = decided(&with(30_000), 1, &with(2_000), true).agreement;
+        let agreement = decided(&with(30_000), 1, &with(2_000)).agreement;
         assert_eq!(agreement, Agreement::Differs { differences });
     }
 
@@ -466,10 +426,10 @@ mod tests {
         let shrinking = with(500);
 
         for seed in 1..=3 {
-            assert_eq!(decided(&shrinking, seed, &shrinking, false).agreement, Agreement::Agrees);
+            assert_eq!(decided(&shrinking, seed, &shrinking).agreement, Agreement::Agrees);
 
-            let on_kafka = decided(&steady, seed, &shrinking, false);
-            let on_model = decided(&shrinking, seed, &steady, false);
+            let on_kafka = decided(&steady, seed, &shrinking);
+            let on_model = decided(&shrinking, seed, &steady);
             assert_eq!(on_kafka.divergences[0].model.at_ms, None);
             assert_eq!(on_model.divergences[0].kafka.at_ms, None);
 
@@ -504,18 +464,42 @@ mod tests {
 
         for protocol in ["classic", "consumer"] {
             let removing = with(protocol, "60s");
-            assert_eq!(decided(&removing, 1, &removing, false).divergences, []);
+            assert_eq!(decided(&removing, 1, &removing).divergences, []);
 
-            let comparison = decided(&with(protocol, "1s"), 1, &removing, false);
+            let comparison = decided(&with(protocol, "1s"), 1, &removing);
             let members = vec!["consumer-1".to_owned(), "consumer-3".to_owned()];
             assert_eq!(comparison.divergences[0].kafka.state, Decided::Group { members });
         }
     }
 
     #[test]
+    fn new_partitions_that_were_not_compared_are_no_agreement() {
+        let with = |brokers: u32| {
+            scenario(&format!(
+                "acks = 'all'\nrecords = 20\nrate = 10\n[cluster]\nbrokers = {brokers}\n\
+                 [[fault]]\nat = '1s'\ndo = 'create-partitions'\ntarget = 'orders'\ncount = 4"
+            ))
+        };
+        assert_eq!(decided(&with(3), 1, &with(3)).agreement, Agreement::Agrees);
+
+        // A fourth broker stands in for Kafka's random choice of replicas.
+        let comparison = decided(&with(3), 1, &with(4));
+        assert_eq!(comparison.unplaced, ["orders"]);
+        assert_eq!(comparison.divergences, []);
+        assert_eq!(comparison.agreement, Agreement::SameOutcome);
+    }
+
+    #[test]
     fn every_seed_of_the_model_has_the_replicas_of_the_real_run() {
-        let scenario = scenario("acks = 'all'\nrecords = 1\n[cluster]\nbrokers = 5");
-        let ordinary = run_one(&scenario, 0, 1, RunOptions::default());
+        let with = |replicas: &str| {
+            scenario(&format!(
+                "acks = 'all'\nrecords = 1\n[cluster]\nbrokers = 5\n\
+                 [[topic]]\nname = 'idle'\n{replicas}"
+            ))
+        };
+        let ordinary = run_one(&with("replicas = [[5, 3]]"), 0, 1, RunOptions::default());
+        let scenario = with("replication-factor = 2");
+
         for seed in 2..10 {
             let imitated = imitate((&scenario, 0), &ordinary, seed, Duration::ZERO);
             assert_eq!(placement(&imitated), placement(&ordinary));
@@ -541,9 +525,8 @@ mod tests {
         };
         let seed = (1..100).find(loses).expect("a crash sometimes loses a record");
         let is_lost = |figure: &Figure| figure.name == Lost.name() && figure.differs();
-        let given = decided(&lucky, seed, &safe, true);
+        let given = decided(&lucky, seed, &safe);
         assert!(given.figures.iter().any(is_lost));
         assert!(given.ranges().is_some_and(|ranges| ranges.contains("`lost` 0 to ")), "{given:?}");
-        assert!(!decided(&lucky, seed, &safe, false).figures.iter().any(is_lost));
     }
 }
