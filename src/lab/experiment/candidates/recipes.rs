@@ -440,8 +440,7 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
                 below(1, it.consumer().filter(|it| it.enable_auto_commit)?.auto_commit_interval)
             }),
             row(Consumer, "max.poll.records", |it| {
-                // A record that keeps failing repeats all that came before it in its poll.
-                let records = if it.has_failing_record() { 1 } else { 10 };
+                let records = it.records_between_commits();
                 when(
                     it.member()?.commit == CommitStyle::After
                         && it.consumer()?.max_poll_records > records,

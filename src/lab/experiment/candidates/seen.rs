@@ -119,7 +119,18 @@ impl<'a> Seen<'a> {
         when(errors.attempts.is_some(), attempts)
     }
 
-    pub(crate) fn has_failing_record(&self) -> bool {
+    /// A size of polls that at least halves the repeated records.
+    pub(crate) fn records_between_commits(&self) -> usize {
+        const SMALL_POLL: usize = 10;
+
+        // A crash can repeat a whole poll. A record that keeps failing repeats all that came before
+        // it in its poll, again and again.
+        let repeated = self.run.figures.shown(Figure::Reprocessed) as usize;
+        let are_few = (1..2 * SMALL_POLL).contains(&repeated);
+        if are_few || self.has_failing_record() { 1 } else { SMALL_POLL }
+    }
+
+    fn has_failing_record(&self) -> bool {
         self.variant.faults.iter().any(|it| {
             matches!(it.action, Action::Process(ProcessAction::ProcessingFails { record: Some(_) }))
         })
