@@ -583,7 +583,7 @@ modes! {
         ],
     }
     ClientPaused {
-        scenario: "removed-member-commits",
+        scenario: "fenced-member",
         words: ["GC pause", "stop the world", "CPU throttling", "frozen process"],
     }
     ProducerCrashed {
