@@ -917,3 +917,25 @@ fn a_lock_that_a_fault_uses_up_is_not_blamed_on_the_work() {
         }
     }
 }
+
+/// The coordinator flushes its log when the first transaction is complete, and loses the second.
+#[test]
+fn a_transaction_that_its_coordinator_forgets_is_not_ended_by_others() {
+    const CLUSTER: &str = "[cluster]\nbrokers = 1\nwriteback = 'never'\n\
+        [cluster.config]\n'log.flush.interval.messages' = 4\n'transaction.version' = 0\n\
+        'transaction.state.log.min.isr' = 1\n'transaction.state.log.replication.factor' = 1\n\
+        [[topic]]\nname = 't'\nreplication-factor = 1\nconfig = { 'flush.messages' = 1 }\n";
+    const ABORTS: &str = "transaction = 10\naborts = 2\nconfig = { 'transactional.id' = 'job' }";
+    const POWER_LOSS: &str = "[[fault]]\ndo = 'power-loss'\ntarget = 'broker(1)'\nfor = '1s'\n";
+
+    for (seed, mut rng) in cases(2, 10) {
+        let at_ms = rng.random_range(2_500..3_500);
+        let case = format!("{CLUSTER}{}{POWER_LOSS}at = '{at_ms}ms'\n", producer(20, 5, ABORTS));
+
+        let report = run(&case, seed);
+        for harm in [Harm::FatalError, Harm::Failed] {
+            let modes = report.modes.iter().filter(|it| it.harm == harm).map(|it| it.mode);
+            assert_eq!(Vec::from_iter(modes), [Some(Mode::ReplicaLostPower)], "{case}");
+        }
+    }
+}

@@ -195,8 +195,15 @@ impl Story<'_, '_> {
         if mode != Mode::TransactionEndedByOthers {
             return Some(mode);
         }
+
         // The last error of a wait can belong to a send from before that wait.
-        Some(self.decide_transaction_end(run.judge().sent(&partition, value, ended)?.0))
+        let sent = run.judge().sent(&partition, value, ended)?.0;
+        if error.code() == Some(ErrorCode::InvalidTxnState)
+            && let Some(loss) = run.loss_of_transaction(sent, ended)
+        {
+            return self.decide_forgotten_transaction(loss);
+        }
+        Some(self.decide_transaction_end(sent))
     }
 
     /// The mode that follows from an error alone. For a record that is too large, it adds the

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_account::Period;
+use faultline_judge::{Rule, Violation};
+use faultline_protocol::coordinators::{TRANSACTION_TOPIC, partition_for};
 use faultline_protocol::observe::{EndedBy, LogEvent, Observation, TransactionEvent};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{Awaited, OperationError, TraceKind, TransactionCall};
@@ -11,6 +13,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
+use crate::settings::Owner;
 use crate::story::Story;
 use crate::waiting::{Needs, Wait};
 use crate::{Explanation, Run, Unknown};
@@ -88,6 +91,23 @@ impl Run<'_> {
         let Some(decided) = transaction.decided else { return false };
         matches!(self.fact(decided), Some(Fact::TransactionDecided { by: EndedBy::Producer, .. }))
             && transaction.asked_to_end().is_none_or(|asked| decided < asked)
+    }
+
+    /// The loss in the coordinator's log that has met the transaction of a send, if nobody has
+    /// ended that transaction before the send `failed`.
+    pub(crate) fn loss_of_transaction(&self, sent: usize, failed: usize) -> Option<&Violation> {
+        let transaction = self.transaction_at(sent)?;
+        if transaction.decided.is_some_and(|at| at < failed) {
+            return None;
+        }
+
+        let partitions = self.variant.cluster.config.transactions.topic_num_partitions;
+        let log = format!("{TRANSACTION_TOPIC}-{}", partition_for(&transaction.id, partitions));
+        self.outcome.violations.iter().find(|violation| {
+            violation.rule == Rule::LeaderCompleteness
+                && violation.subject.partition().is_some_and(|it| it.name.as_str() == log)
+                && (transaction.began()..failed).contains(&violation.event.0)
+        })
     }
 
     fn collect_transactions(&self) -> Transactions {
@@ -249,6 +269,20 @@ impl Story<'_, '_> {
         } else {
             self.decide_blocked_commit(transaction).unwrap_or(Mode::TransactionEndedByOthers)
         }
+    }
+
+    /// A transaction that its coordinator has forgotten has the mode of the `loss` in its log.
+    pub fn decide_forgotten_transaction(&mut self, loss: &Violation) -> Option<Mode> {
+        let at = loss.event.0;
+        let log = loss.subject.partition()?.name;
+        let leader = self.run.state(log, at + 1)?.leader;
+        self.follow_all(self.run.stop(leader, at));
+        self.mention(Owner::Cluster, "transaction.state.log.replication.factor");
+
+        if loss.ruling.is_bug() {
+            return Some(Mode::Bug);
+        }
+        loss.ruling.cause().and_then(crate::mode_of)
     }
 
     /// Decides if a transaction timed out because its end waited for the partition. The fencing of
