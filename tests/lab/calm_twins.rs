@@ -94,3 +94,39 @@ fn a_seek_to_a_time_may_pass_only_records_that_its_lookup_could_not_find() {
     };
     check(&file_with_seek("1s", "1100ms"), look_up_later, "on the wrong side");
 }
+
+#[test]
+fn a_member_may_be_replaced_while_it_closes_if_it_reads_no_more() {
+    let small = include_str!("../fixtures/calm.toml");
+    let member = small.split("\n\n").find(|table| table.contains("billing")).expect("it has one");
+    let text = format!("{small}{member}\nend = 'stop'\nend-at = '15s'\n");
+    let file = parse("calm", "", &text).expect("it is valid");
+    let variant = &file.variants[0];
+    let steps = &calm::steps(variant, None).expect("it is calm");
+    let outcome = run_one(&file, 0, file.seed, RunOptions::default());
+    let history = &outcome.history;
+
+    let is_end = |own: &Seen| {
+        matches!(own.sight, Sight::Event(TraceKind::Member(MemberEvent::Ended { .. })))
+    };
+    let mut seen = outcome.seen.clone().expect("it was compared");
+    seen.iter_mut().find(|own| is_end(own)).expect("one stops").at += Duration::from_secs(2);
+    seen.sort_by_key(|own| own.at);
+    let run = CalmRun { variant, steps, origin: outcome.started_at, history, seen: &seen };
+    run.check().expect("`close` may return late");
+
+    let mut without_stop = variant.clone();
+    if let Role::GroupMember { membership, .. } = &mut without_stop.workloads[2].role {
+        membership.ending.as_mut().expect("it stops").at += Duration::from_secs(2);
+    }
+    let found = CalmRun { variant: &without_stop, ..run }.check().expect_err("it has two owners");
+    assert!(found.breach.to_string().contains("while consumer-2 owned it"), "{found:?}");
+
+    let end = seen.iter().position(is_end).expect("one stops");
+    let mut own = seen.iter().filter(|own| own.client == seen[end].client);
+    let poll = own.rfind(|own| matches!(own.sight, Sight::Polled { .. })).expect("it has read");
+    let mut with_poll = seen.clone();
+    with_poll.insert(end, Seen { at: seen[end].at, ..poll.clone() });
+    let found = CalmRun { seen: &with_poll, ..run }.check().expect_err("it reads on");
+    assert!(found.breach.to_string().contains("without owning it"), "{found:?}");
+}

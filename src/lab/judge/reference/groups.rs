@@ -7,7 +7,7 @@ use std::ops::Range;
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::Placement;
 use faultline_scenario::calm::{Change, Step};
-use faultline_scenario::{AdminAction, Ending, Membership, Role, SeekTo, Workload};
+use faultline_scenario::{AdminAction, Ending, EndingKind, Membership, Role, SeekTo, Workload};
 use faultline_trace::{MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -37,11 +37,21 @@ struct Member<'a> {
     config: &'a ConsumerConfig,
     plan: &'a Membership,
     is_running: bool,
+    /// The start of its latest process.
+    started: Time,
     owned: Vec<Name>,
     positions: BTreeMap<Name, i64>,
 }
 
 impl Member<'_> {
+    /// Whether its latest process was asked to stop.
+    fn is_stopping(&self, now: Now<'_>) -> bool {
+        let Some(Ending { kind: EndingKind::Stop, at, .. }) = self.plan.ending else {
+            return false;
+        };
+        self.started < now.origin + at && now.origin + at <= now.at
+    }
+
     /// A static member keeps its place if it returns at once (KIP-345).
     fn joins_or_leaves(&self, step: &Step) -> bool {
         let mut times = vec![self.client.start];
@@ -94,8 +104,15 @@ impl<'a> Group<'a> {
         let Role::GroupMember { config, membership: plan, .. } = &client.role else { return };
         self.reads_committed |= client.reads_committed();
         let positions = BTreeMap::new();
-        let member =
-            Member { client, config, plan, is_running: false, owned: Vec::new(), positions };
+        let member = Member {
+            client,
+            config,
+            plan,
+            is_running: false,
+            started: Time::ZERO,
+            owned: Vec::new(),
+            positions,
+        };
         self.members.insert(Name::of(&client.name), member);
     }
 
@@ -122,7 +139,11 @@ impl<'a> Group<'a> {
 
         let subject = first_partition(&self.members[&name].client.topics()[0]);
         match *event {
-            TraceKind::Process { .. } => self.member(name).is_running = true,
+            TraceKind::Process { .. } => {
+                let member = self.member(name);
+                member.is_running = true;
+                member.started = now.at;
+            }
             TraceKind::Member(MemberEvent::Owns { ref partitions }) => {
                 self.assign(now, name, partitions)?;
             }
@@ -236,7 +257,11 @@ impl<'a> Group<'a> {
             return Ok(());
         }
 
-        for (other, member) in &self.members {
+        for (other, member) in &mut self.members {
+            // A member leaves its group before `close` returns. It must read nothing after that.
+            if *other != name && member.is_stopping(now) && !now.upsets(other) {
+                member.owned.retain(|own| !partitions.contains(own));
+            }
             if let Some(&both) = member.owned.iter().find(|own| partitions.contains(own)) {
                 let is_permitted = *other == name || now.upsets(other);
                 ensure!(is_permitted, Assignment, both, "{name} got it while {other} owned it");
