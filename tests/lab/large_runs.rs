@@ -130,11 +130,13 @@ fn the_report_on_deleted_records_costs_no_more_than_a_few_runs() {
 /// Each of these reads events for a reason of its own. Everything else asks the timeline.
 #[test]
 fn only_the_known_parts_read_events() {
-    const READERS: [&str; 13] = [
+    const READERS: [&str; 14] = [
         // It compares an exported trace with a new one.
         "cli/replay/compare.rs",
         // It proves from the brokers' own events that an incident has happened.
         "tools/cli/test/evidence.rs",
+        // It compares the generations of a group on Kafka with those in the model.
+        "tools/real/decisions.rs",
         // It puts faults between events.
         "lab/explore/",
         "lab/trace/",

@@ -1,12 +1,13 @@
 //! Chooses the harm that the answer names, and its order. The headline, the stories and the
 //! experiments all follow this choice.
 
+use std::collections::BTreeMap;
+
 use faultline_account::{Figures, Harm, Total};
 use faultline_judge::{Class, Finding};
 use faultline_scenario::Variant;
 use faultline_timeline::Figure;
 use faultline_timeline::groups::LATE;
-use itertools::Itertools as _;
 
 use crate::conclusion::Facts;
 use crate::{Bug, Checks, Conclusion, Question};
@@ -198,15 +199,18 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
     }
 }
 
-/// Whether all members start together and then only read. A deploy is written without any fault.
+/// Whether the members of each group start together and then only read. A deploy is written
+/// without any fault.
 fn has_steady_members(variant: &Variant) -> bool {
-    let mut starts = Vec::new();
+    let mut starts = BTreeMap::new();
     for workload in &variant.workloads {
         let Some(member) = workload.membership() else { continue };
         if member.ending.is_some() || member.pause.is_some() || member.seek.is_some() {
             return false;
         }
-        starts.push(workload.start);
+        if *starts.entry(&member.group).or_insert(workload.start) != workload.start {
+            return false;
+        }
     }
-    starts.iter().all_equal()
+    true
 }

@@ -11,9 +11,6 @@ use faultline_protocol::topic_of;
 use faultline_scenario::{Comparison, Variant};
 use faultline_timeline::Figure;
 use faultline_timeline::groups::{Consumers, Wait};
-use faultline_trace::{MemberEvent, Trace, TraceKind};
-use faultline_world::Time;
-use faultline_world::name::Name;
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
@@ -212,29 +209,9 @@ fn waits_for_owner(account: &Account<'_>, kind: Harm) -> bool {
         _ => entry.scope.partition().expect("a late record has its partition"),
     };
 
-    let mut members = Vec::new();
-    for (name, _, membership) in account.variant.consumers() {
-        if membership.is_some_and(|it| it.group == group.as_str()) {
-            members.push(Name::of(name));
-        }
-    }
-
-    let trace = &account.outcome.trace;
-    let has_owner = |at| members.iter().any(|it| assignment(trace, *it, at).contains(&partition));
-    let owned = period.moments(MOMENTS).filter(|at| has_owner(*at)).count();
-    owned * 2 <= MOMENTS as usize
-}
-
-/// The partitions that a member owns at some time.
-fn assignment(trace: &Trace, member: Name, at: Time) -> &[Name] {
-    for event in trace.iter().rev().filter(|it| it.machine == member && it.at <= at) {
-        match &event.what {
-            TraceKind::Member(MemberEvent::Owns { partitions }) => return partitions,
-            TraceKind::Member(MemberEvent::Ended { .. }) => break,
-            _ => {}
-        }
-    }
-    &[]
+    let timeline = &account.outcome.timeline;
+    let owned = period.moments(MOMENTS).filter(|at| timeline.has_owner(group, partition, *at));
+    owned.count() * 2 <= MOMENTS as usize
 }
 
 /// Whether the sends that took at least `p99_ms` spent most of that time in the write outages that

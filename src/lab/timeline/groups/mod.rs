@@ -261,6 +261,23 @@ impl Timeline {
         step_ms
     }
 
+    /// Whether a running member of the group owns the partition at that time.
+    pub fn has_owner(&self, group: Name, partition: Name, at: Time) -> bool {
+        let Some(group) = self.groups.groups.iter().find(|it| it.name == group) else {
+            return false;
+        };
+
+        for ownership in group.ownerships.iter().filter(|it| it.partition == partition) {
+            let mut ends = group.ends.get(&ownership.member).into_iter().flatten();
+            let has_ended = ends.any(|end| ownership.from.event < end.event && end.at <= at);
+            let is_revoked = ownership.until.is_some_and(|until| until.at <= at);
+            if ownership.from.at <= at && !has_ended && !is_revoked {
+                return true;
+            }
+        }
+        false
+    }
+
     /// The members that wait for a partition at the end: its owners, or all that run if the group
     /// has no partitions at all.
     pub fn members_waiting_for(&self, group: Name, partition: Name) -> Vec<Name> {

@@ -46,6 +46,8 @@ pub(super) struct Group {
     /// The members that run or will restart, each with the indexes of its present `ownerships`.
     pub running: FxHashMap<Name, Range<usize>>,
     pub ownerships: Vec<Ownership>,
+    /// When the processes of each member ended. Their `ownerships` last until a restart.
+    pub ends: FxHashMap<Name, Vec<Moment>>,
     /// The members that have got an assignment, even an empty one.
     assigned: FxHashSet<Name>,
     /// The last event at which a member started or changed its partitions.
@@ -204,6 +206,7 @@ impl Group {
             processing: Duration::ZERO,
             running: FxHashMap::default(),
             ownerships: Vec::new(),
+            ends: FxHashMap::default(),
             assigned: FxHashSet::default(),
             changed: Moment::default(),
             partitions: FxHashMap::default(),
@@ -303,6 +306,7 @@ impl Group {
                 if let Some(records) = unwritten {
                     records.clear();
                 }
+                self.ends.entry(event.machine).or_default().push(at);
                 if !restarts {
                     self.assign(at, event.machine, &[]);
                     self.running.remove(&event.machine);
