@@ -59,6 +59,30 @@ fn only_the_death_of_a_member_lets_its_group_settle_after_the_step() {
 }
 
 #[test]
+fn a_deposed_coordinator_excuses_only_the_transaction_that_it_has_rejected() {
+    fn rejections(evidence: &mut Evidence) -> impl Iterator<Item = &mut Seen> {
+        let seen = evidence.seen.iter_mut();
+        seen.filter(|own| matches!(own.sight, Sight::StoppedByDeposedCoordinator))
+    }
+
+    let reject_another = |evidence: &mut Evidence| {
+        for rejection in rejections(evidence) {
+            rejection.client = "producer-2".into();
+        }
+    };
+    let reject_later = |evidence: &mut Evidence| {
+        for rejection in rejections(evidence) {
+            rejection.at += Duration::from_millis(100);
+        }
+        evidence.seen.sort_by_key(|own| own.at);
+    };
+
+    let file = include_str!("../fixtures/commit-at-deposed-coordinator.toml");
+    check(file, reject_another, "ended with INVALID_TXN_STATE");
+    check(file, reject_later, "ended with INVALID_TXN_STATE");
+}
+
+#[test]
 fn only_an_automatic_commit_may_be_late_after_an_invalid_position() {
     let commit_manually = |evidence: &mut Evidence| {
         for client in &mut evidence.variant.workloads {

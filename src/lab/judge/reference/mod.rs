@@ -2,7 +2,7 @@
 //!
 //! A log is a list of records (`logs`), which the results of sends fill (`writes`). A consumer
 //! group is an offset for each partition (`groups`), and a share group a state for each record
-//! (`shares`). `topics` has what administrators have asked for. The model gets only what callers
+//! (`shares`). `topics` has what administrators have asked for. The model needs only what callers
 //! have [`Seen`], so it can also judge Kafka's own brokers.
 //!
 //! A reader may get a record before its producer gets the acknowledgement. So the logs are built
@@ -302,7 +302,7 @@ impl<'a> Model<'a> {
                 self.readers.get(FINAL_READER).unwrap_or(&idle).check_complete(now)?;
                 self.check_last_inspection()
             }
-            Sight::Written => Ok(()),
+            Sight::Written | Sight::StoppedByDeposedCoordinator => Ok(()),
             Sight::Event(_) | Sight::Polled { .. } | Sight::Acknowledged { .. } => {
                 self.apply_to_client(step, seen)
             }

@@ -1,4 +1,5 @@
-//! What the callers of a cluster see. The reference model gets nothing else.
+//! What the callers of a cluster see. The reference model gets nothing else, except for
+//! [`Sight::StoppedByDeposedCoordinator`].
 
 use std::collections::BTreeMap;
 
@@ -7,12 +8,27 @@ use faultline_trace::{SendEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
+use crate::breach::Breach;
+use crate::cause::Cause;
+use crate::outcome::Violation;
+
 /// One result that a client or an administrator has got.
 #[derive(Clone, Debug)]
 pub struct Seen {
     pub at: Time,
     pub client: Name,
     pub sight: Sight,
+}
+
+impl Seen {
+    /// Returns `None` unless the violation is the one defect of Kafka that the model permits.
+    pub fn of_violation(violation: &Violation) -> Option<Seen> {
+        let Breach::FatalError { client, .. } = violation.breach else { return None };
+        if violation.ruling.cause() != Some(Cause::DeposedTransactionCoordinator) {
+            return None;
+        }
+        Some(Seen { at: violation.at, client, sight: Sight::StoppedByDeposedCoordinator })
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -27,6 +43,9 @@ pub enum Sight {
     },
     /// A send of the open transaction was acknowledged.
     Written,
+    /// A producer has got a fatal error from a deposed coordinator, which is a defect of Kafka.
+    /// Only the judge knows the origin of that error.
+    StoppedByDeposedCoordinator,
     /// A share consumer has got the result of an acknowledgement.
     Acknowledged {
         partition: Name,

@@ -106,8 +106,8 @@ impl Write<'_> {
         &run.steps[run.step_index(self.began)..=run.step_index(self.ended)]
     }
 
-    /// Only a transaction may fail: by its timeout, by a successor, or by a rebalance of the group
-    /// whose offsets it commits.
+    /// Only a transaction may fail: by its timeout, by a successor, by a deposed coordinator, or by
+    /// a rebalance of the group whose offsets it commits.
     fn may_fail(&self, run: CalmRun<'_>) -> bool {
         let (Some(id), Some(timeout)) =
             (self.client.transactional_id(), self.client.transaction_timeout())
@@ -122,7 +122,19 @@ impl Write<'_> {
                 && run.origin + other.start <= self.ended
                 && !self.succeeds(run, other)
         });
-        self.may_time_out(run, timeout) || has_rival || self.may_meet_rebalance(run)
+        self.may_time_out(run, timeout)
+            || has_rival
+            || self.has_met_deposed_coordinator(run)
+            || self.may_meet_rebalance(run)
+    }
+
+    /// Only an outage may keep a coordinator from hearing of its successor.
+    fn has_met_deposed_coordinator(&self, run: CalmRun<'_>) -> bool {
+        self.meanwhile(run).iter().any(|seen| {
+            matches!(seen.sight, Sight::StoppedByDeposedCoordinator)
+                && self.is_own(seen)
+                && run.step(seen.at).has_outage()
+        })
     }
 
     fn may_meet_rebalance(&self, run: CalmRun<'_>) -> bool {

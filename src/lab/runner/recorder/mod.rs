@@ -458,6 +458,10 @@ impl RunState {
     #[cold]
     fn trace_new_violations(&mut self) {
         while let Some(violation) = self.cluster.violations.get(self.traced_violations) {
+            if let Some(seen) = &mut self.seen {
+                seen.extend(Seen::of_violation(violation));
+            }
+
             let name = violation.rule.to_string();
             let partition = violation.subject.to_string();
             let detail = violation.breach.to_string();
