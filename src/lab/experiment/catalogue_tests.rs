@@ -345,15 +345,22 @@ fn generated_and_shrunk_runs_agree_with_the_catalogue() {
                 continue;
             };
 
-            // Even a poll of one record is repeated, if a fault meets the work on that record.
-            if EASED.contains(&mode) || mode == Mode::ProcessedNotAcknowledged {
+            if EASED.contains(&mode) {
                 outcomes.preventions.clear();
             }
+
+            // Even a poll of one record is repeated if a fault interrupts it, so half must do.
+            if mode == Mode::ProcessedNotAcknowledged {
+                for prevention in &mut outcomes.preventions {
+                    prevention.is_gone |= prevention.is_halved;
+                }
+            }
+
             if outcomes.preventions.len() + outcomes.false_remedies.len() > 0 {
                 tested.insert(claimed);
             }
             // The remaining faults meet a changed run at other moments, so only a new loss counts.
-            let found = outcomes.objections(mode, gauge.harm, |harm| harm == Harm::Lost);
+            let found = outcomes.objections(claimed, gauge.harm, |harm| harm == Harm::Lost);
             let name = mode.name();
             all.extend(found.iter().map(|it| format!("{name} in seed {seed}: {it}\n{text}")));
         }
