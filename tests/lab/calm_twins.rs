@@ -8,7 +8,7 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Role, Variant, calm, parse};
 use faultline_trace::{MemberEvent, TraceKind};
 
-/// What the model is told about a run.
+/// The model's input for one run.
 struct Evidence {
     variant: Variant,
     seen: Vec<Seen>,

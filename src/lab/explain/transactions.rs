@@ -93,8 +93,8 @@ impl Run<'_> {
             && transaction.asked_to_end().is_none_or(|asked| decided < asked)
     }
 
-    /// The loss in the coordinator's log that has met the transaction of a send, if nobody has
-    /// ended that transaction before the send `failed`.
+    /// A loss in the coordinator's log during the transaction of a send, if that transaction was
+    /// still open when the send `failed`.
     pub(crate) fn loss_of_transaction(&self, sent: usize, failed: usize) -> Option<&Violation> {
         let transaction = self.transaction_at(sent)?;
         if transaction.decided.is_some_and(|at| at < failed) {

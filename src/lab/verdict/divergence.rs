@@ -5,8 +5,7 @@ use faultline_statement::words::Language;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-/// The point at which a partition or a group on Kafka leaves the last seed of the model that had
-/// made the same decisions.
+/// The first decision about a partition or a group on Kafka that no seed of the model shares.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Divergence {
     /// The time of Kafka's decision, or of the model's if Kafka made no further one.

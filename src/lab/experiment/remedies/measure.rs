@@ -82,7 +82,7 @@ pub fn measure(
     let after = mean(&pairs, |it| gauge.whole_after(&it.before, &it.after));
 
     // Harm that an answer no longer names has no modes, so a mode can vanish while its harm stays.
-    // A mode that was really halved lowers the whole by twice as much as is demanded here.
+    // So the total must fall by at least a quarter of this mode's amount.
     let share = mean(&pairs, |it| gauge.amount(&it.before));
     if before.saturating_sub(after) * 4 < share {
         return Ok(Tested::InVain);

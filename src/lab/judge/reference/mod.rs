@@ -200,8 +200,8 @@ impl<'a> CalmRun<'a> {
         self.variant.workloads.iter().find(|workload| workload.name == name)
     }
 
-    /// The periods in which a group replaces a member that has died of an outage, because its
-    /// transaction had timed out. That second failure may outlast the step.
+    /// The periods in which a group replaces a transactional member that has died during an outage.
+    /// Its transaction may have timed out, and that second failure may outlast the step.
     fn replacements(self, group: &str) -> Vec<Range<Time>> {
         let mut periods = Vec::new();
         for Seen { at, client, sight } in self.seen {

@@ -35,7 +35,7 @@ const INSPECTION_MS: u64 = 200;
 /// The servers for which a run is drawn.
 #[derive(Clone, Copy)]
 enum Purpose {
-    /// A short run, which avoids Kafka's known defects.
+    /// A short run, which avoids most of Kafka's known defects.
     Model,
     /// One of several long runs for the same cluster.
     Kafka { series: Series, candidate: u64 },
