@@ -223,10 +223,14 @@ impl Shard {
         moment: Moment<'_>,
         group: &StrBytes,
         generation: i32,
-        assignments: &Assignments,
+        ticket: Ticket,
         result: Result<(), ErrorCode>,
     ) -> Outcome {
         let Some(mut update) = self.begin_update(moment, group) else { return Outcome::default() };
+        let Some(assignments) = update.group.pending_assignments.remove(&ticket) else {
+            return Outcome::default();
+        };
+
         // Another member may have joined meanwhile.
         if update.group.state != ClassicGroupState::CompletingRebalance
             || update.group.generation != generation
@@ -789,12 +793,13 @@ impl GroupUpdate<'_> {
         let assignments: Assignments =
             self.group.members.keys().map(|id| (id.clone(), share(id))).collect();
         let record = self.group.record(|member| share(&member.id));
+        self.group.pending_assignments.insert(ticket, assignments);
 
         let group = self.group.id.clone();
         let generation = self.group.generation;
         Outcome {
             records: vec![record],
-            then: Then::AssignmentStored { group, generation, assignments },
+            then: Then::AssignmentStored { group, generation, ticket },
             ..Outcome::default()
         }
     }

@@ -173,8 +173,8 @@ impl CoordinatorShard for Shard {
                 };
                 self.responses.push((ticket, response));
             }
-            Then::AssignmentStored { group, generation, assignments } => {
-                return self.on_assignment_stored(moment, &group, generation, &assignments, result);
+            Then::AssignmentStored { group, generation, ticket } => {
+                return self.on_assignment_stored(moment, &group, generation, ticket, result);
             }
             Then::StaticMemberStored(replaced) => {
                 self.on_static_member_stored(moment, replaced, result)

@@ -148,7 +148,7 @@ pub(super) enum Then {
     AssignmentStored {
         group: StrBytes,
         generation: i32,
-        assignments: Assignments,
+        ticket: Ticket,
     },
     StaticMemberStored(StaticReplacement),
     /// The first record of a group, whose first member waits under `ticket`.

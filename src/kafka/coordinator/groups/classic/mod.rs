@@ -15,6 +15,8 @@ use rustc_hash::FxBuildHasher;
 
 pub(super) use self::member::{Member, Protocols, protocols_of};
 use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
+use super::shard::Assignments;
+use crate::Ticket;
 
 /// `ConsumerProtocol.PROTOCOL_TYPE`
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
@@ -67,6 +69,10 @@ pub(super) struct ClassicGroup {
     pub pending_join: BTreeSet<StrBytes>,
     /// The members that have joined this generation and have not sent SyncGroup yet.
     pub pending_sync: BTreeSet<StrBytes>,
+    /// The assignments that are being stored, by the leader's SyncGroup. They belong to this group,
+    /// because a later one with its id repeats its generations. Kafka's callback holds the group
+    /// itself (`classicGroupSyncToClassicGroup`).
+    pub pending_assignments: BTreeMap<Ticket, Assignments>,
     /// The topics that the members subscribe to, or `None` if they are unknown.
     pub subscribed_topics: Option<BTreeSet<StrBytes>>,
     /// A member joined during the delay of the initial rebalance.
@@ -91,6 +97,7 @@ impl ClassicGroup {
             static_members: BTreeMap::new(),
             pending_join: BTreeSet::new(),
             pending_sync: BTreeSet::new(),
+            pending_assignments: BTreeMap::new(),
             subscribed_topics: None,
             is_new_member_added: false,
             initial_delay: None,
