@@ -6,7 +6,7 @@ use std::time::Duration;
 use faultline_judge::reference::{CalmRun, Seen, Sight};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Role, Variant, calm, parse};
-use faultline_trace::{MemberEvent, TraceKind};
+use faultline_trace::{MemberEvent, TraceKind, TransactionCall};
 
 /// The model's input for one run.
 struct Evidence {
@@ -58,6 +58,35 @@ fn only_the_death_of_a_member_lets_its_group_settle_after_the_step() {
     check(include_str!("../fixtures/member-dies-after-outage.toml"), close_cleanly, "has 0 owners");
 }
 
+fn is_end(seen: &Seen) -> bool {
+    matches!(seen.sight, Sight::Event(TraceKind::Member(MemberEvent::Ended { .. })))
+}
+
+fn is_commit(seen: &Seen) -> bool {
+    matches!(seen.sight, Sight::Event(TraceKind::Committed { .. }))
+}
+
+/// Repeats an earlier event of the first member that ends, just before that end.
+fn repeat_before_end(evidence: &mut Evidence, is_wanted: fn(&Seen) -> bool) {
+    let seen = &mut evidence.seen;
+    let Some(end) = seen.iter().position(is_end) else { return };
+    let earlier = seen[..end].iter().rfind(|own| own.client == seen[end].client && is_wanted(own));
+    let repeated = Seen { at: seen[end].at, ..earlier.expect("it has worked").clone() };
+    seen.insert(end, repeated);
+}
+
+#[test]
+fn a_member_that_dies_without_an_expired_transaction_gains_its_group_no_time() {
+    fn is_begin(seen: &Seen) -> bool {
+        let Sight::Event(TraceKind::Transaction { call, .. }) = seen.sight else { return false };
+        call == TransactionCall::Begin
+    }
+
+    let file = include_str!("../fixtures/member-dies-after-outage.toml");
+    check(file, |evidence| repeat_before_end(evidence, is_begin), "has 0 owners");
+    check(file, |evidence| repeat_before_end(evidence, is_commit), "has 0 owners");
+}
+
 #[test]
 fn a_deposed_coordinator_excuses_only_the_transaction_that_it_has_rejected() {
     fn rejections(evidence: &mut Evidence) -> impl Iterator<Item = &mut Seen> {
@@ -98,13 +127,40 @@ fn only_an_automatic_commit_may_be_late_after_an_invalid_position() {
 }
 
 #[test]
-fn a_postponed_commit_must_still_come() {
-    let never_commit = |evidence: &mut Evidence| {
-        evidence.seen.retain(|own| !matches!(own.sight, Sight::Event(TraceKind::Committed { .. })));
+fn an_outage_postpones_only_the_commit_of_a_position_that_needs_validation() {
+    let validate_another = |evidence: &mut Evidence| {
+        for seen in &mut evidence.seen {
+            if let Sight::Validated { partition } = &mut seen.sight {
+                *partition = "orders-9".into();
+            }
+        }
     };
 
+    let file = include_str!("../fixtures/commit-meets-validation.toml");
+    check(file, validate_another, "has not committed");
+}
+
+fn never_commit(evidence: &mut Evidence) {
+    evidence.seen.retain(|own| !is_commit(own));
+}
+
+#[test]
+fn a_postponed_commit_must_still_come() {
     let quiet_step = "[[fault]]\nat = '26s'\ndo = 'delete-records'\ntarget = 'orders'\n";
     check(&(file_with_seek("4900ms", "end") + quiet_step), never_commit, "has not committed");
+}
+
+#[test]
+fn a_commit_must_come_although_every_step_is_an_outage() {
+    let mut file = include_str!("../fixtures/calm.toml")
+        .replace("records = 200", "records = 30")
+        .replace("partitions = 4", "partitions = 1")
+        .replace("broker(1)", "leader(orders-0)");
+    for second in [15, 25] {
+        file += &format!("[[fault]]\nat = '{second}s'\nfor = '2s'\n");
+        file += "do = 'crash'\ntarget = 'leader(orders-0)'\n";
+    }
+    check(&file, never_commit, "has not committed");
 }
 
 #[test]
@@ -130,9 +186,6 @@ fn a_member_may_be_replaced_while_it_closes_if_it_reads_no_more() {
     let outcome = run_one(&file, 0, file.seed, RunOptions::default());
     let history = &outcome.history;
 
-    let is_end = |own: &Seen| {
-        matches!(own.sight, Sight::Event(TraceKind::Member(MemberEvent::Ended { .. })))
-    };
     let mut seen = outcome.seen.clone().expect("it was compared");
     seen.iter_mut().find(|own| is_end(own)).expect("one stops").at += Duration::from_secs(2);
     seen.sort_by_key(|own| own.at);

@@ -133,6 +133,10 @@ impl<'a> Group<'a> {
             Sight::Polled { partition, offset, value } => {
                 return self.poll(now, name, partition, offset, value);
             }
+            Sight::Validated { partition } => {
+                self.restart_commit_interval(now, name, partition);
+                return Ok(());
+            }
             Sight::Event(ref event) => event,
             _ => return Ok(()),
         };
@@ -442,7 +446,7 @@ impl<'a> Group<'a> {
     }
 
     fn jump(&mut self, now: Now<'_>, name: Name, partition: Name, offset: i64) {
-        self.postpone_automatic_commit(now, partition);
+        self.restart_commit_interval(now, name, partition);
         self.advance(name, partition, offset);
         let progress = self.partitions.entry(partition).or_default();
         if progress.reader == Some(name) {
@@ -490,11 +494,6 @@ impl<'a> Group<'a> {
         for progress in self.partitions.values_mut() {
             progress.inspected = progress.confirmed;
         }
-        if now.step.has_outage() || now.step.moves_leaders() {
-            for partition in now.topics.all_partitions() {
-                self.postpone_automatic_commit(now, partition);
-            }
-        }
         if self.is_replacing_member(now) {
             return Ok(());
         }
@@ -518,13 +517,17 @@ impl<'a> Group<'a> {
         check_balance(&running)
     }
 
-    /// An automatic commit leaves out a position that is being validated or looked up, and the next
-    /// one comes a whole interval later (`SubscriptionState.allConsumed`).
-    fn postpone_automatic_commit(&mut self, now: Now<'_>, partition: Name) {
+    /// A member's position has become valid again. An automatic commit is promised only for one
+    /// that stays valid for a whole interval (`SubscriptionState.allConsumed`).
+    fn restart_commit_interval(&mut self, now: Now<'_>, name: Name, partition: Name) {
         let Some(progress) = self.partitions.get_mut(&partition) else { return };
-        let Some(reader) = progress.reader else { return };
-        let config = self.members[&reader].config;
-        if config.enable_auto_commit && progress.commit_due.is_some() {
+        let config = self.members[&name].config;
+        if !config.enable_auto_commit || progress.reader != Some(name) {
+            return;
+        }
+
+        // This step cannot have prevented a commit that was due before it began.
+        if progress.commit_due.is_some_and(|due| now.origin + now.step.begins <= due) {
             progress.commit_due = Some(now.at + config.auto_commit_interval + PROMPTLY);
         }
     }

@@ -45,7 +45,7 @@ use faultline_scenario::calm::{Change, Step};
 use faultline_scenario::{AdminAction, Role, Variant, Workload};
 use faultline_trace::history::History;
 use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{MemberEvent, Phase, TraceKind};
+use faultline_trace::{MemberEvent, Phase, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
@@ -200,8 +200,8 @@ impl<'a> CalmRun<'a> {
         self.variant.workloads.iter().find(|workload| workload.name == name)
     }
 
-    /// The periods in which a group replaces a transactional member that has died during an outage.
-    /// Its transaction may have timed out, and that second failure may outlast the step.
+    /// The periods in which a group replaces a member that has died of its transaction during an
+    /// outage. That is a second failure, so its session may outlast the step.
     fn replacements(self, group: &str) -> Vec<Range<Time>> {
         let mut periods = Vec::new();
         for Seen { at, client, sight } in self.seen {
@@ -209,12 +209,32 @@ impl<'a> CalmRun<'a> {
             else {
                 continue;
             };
-            let Some(member) = self.client(client).and_then(Workload::membership) else { continue };
-            if member.group == group && member.output.is_some() && self.step(*at).has_outage() {
+            let Some(client) = self.client(client) else { continue };
+            let is_member = client.membership().is_some_and(|member| member.group == group);
+            if is_member && self.step(*at).has_outage() && self.has_lost_transaction(client, *at) {
                 periods.push(*at..*at + REPLACEMENT);
             }
         }
         periods
+    }
+
+    /// Whether a member has an uncommitted transaction that is older than its timeout, or that a
+    /// deposed coordinator has rejected.
+    fn has_lost_transaction(self, member: &Workload, at: Time) -> bool {
+        let Some(timeout) = member.transaction_timeout() else { return false };
+        let past = &self.seen[..self.seen.partition_point(|seen| seen.at <= at)];
+
+        for seen in past.iter().rev().filter(|seen| seen.client.as_str() == member.name) {
+            match seen.sight {
+                Sight::StoppedByDeposedCoordinator => return true,
+                Sight::Event(TraceKind::Transaction { call: TransactionCall::Begin, .. }) => {
+                    return at.since(seen.at) >= timeout;
+                }
+                Sight::Event(TraceKind::Committed { .. } | TraceKind::Process { .. }) => break,
+                _ => {}
+            }
+        }
+        false
     }
 
     /// Whether a reader gets only committed records. The final reader does.
@@ -303,9 +323,10 @@ impl<'a> Model<'a> {
                 self.check_last_inspection()
             }
             Sight::Written | Sight::StoppedByDeposedCoordinator => Ok(()),
-            Sight::Event(_) | Sight::Polled { .. } | Sight::Acknowledged { .. } => {
-                self.apply_to_client(step, seen)
-            }
+            Sight::Event(_)
+            | Sight::Polled { .. }
+            | Sight::Validated { .. }
+            | Sight::Acknowledged { .. } => self.apply_to_client(step, seen),
         }
     }
 

@@ -41,6 +41,11 @@ pub enum Sight {
         offset: i64,
         value: Option<u64>,
     },
+    /// A member's position is valid again after a change of its leader, so `position` no longer
+    /// blocks (KIP-320).
+    Validated {
+        partition: Name,
+    },
     /// A send of the open transaction was acknowledged.
     Written,
     /// A producer has got a fatal error from a deposed coordinator, which is a defect of Kafka.

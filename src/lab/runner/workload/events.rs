@@ -1,6 +1,7 @@
 //! Turns the attempts, resets and errors that clients report into events of the trace.
 
 use faultline_client::{Attempt, ClientError, ConsumerError, PositionReset, RecordId};
+use faultline_judge::reference::Sight;
 use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Placement};
 use faultline_trace::{MemberEvent, MirrorEvent, TraceKind};
@@ -73,6 +74,9 @@ pub(crate) fn trace_resets_and_errors(
         let mut state = recorder.state();
         let partition = state.topics.latest(partition);
         state.note(now, name, Detail::Position(partition, step));
+        if is_member && matches!(step, PositionStep::Validated { .. }) {
+            state.see(now, name, || Sight::Validated { partition: partition.name });
+        }
 
         let PositionStep::Placed { offset, by, .. } = step else { continue };
         recorder.relay(now, name, || {
