@@ -26,6 +26,8 @@ faultline_protocol::marks! {
         UncleanLeaderWakesLate,
         /// A broker that was elected twice hears of the first election, and lacks records.
         LossAtFirstOfTwoElections,
+        /// A broker begins to lead, and has not heard of an unclean change in a later epoch.
+        TakeoverBeforeUncleanChange,
         /// A bad disk has left a hole in the uncommitted part of a new leader's log.
         HoleAboveHighWatermark,
         /// The winner of an unclean election has a damaged log.
@@ -76,6 +78,8 @@ faultline_protocol::marks! {
         StopProlongsRebalance,
         /// A member that still has the deleted topic overwrites a commit for the next one.
         CommitUnderOldTopicId,
+        /// A consumer of a recreated topic moves back to the end of the deleted log.
+        ValidatedAgainstDeletedTopic,
         /// A deposed coordinator adds partitions to a transaction.
         OpenedByDeposedCoordinator,
         /// A batch fails during an abort, and leaves a gap in the sequences.

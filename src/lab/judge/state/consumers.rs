@@ -8,6 +8,7 @@ use faultline_trace::history::History;
 
 use super::groups::{CoordinatorEpoch, Downgrade, MemberAction};
 use super::limits::Sign;
+use super::partition::Election;
 use crate::rules::groups::{consumer_position, offset_rewind, skipped_record, unowned_too_long};
 use crate::rules::prelude::*;
 
@@ -250,7 +251,7 @@ impl ClusterState {
 
         let position = Subject::Position(id, client);
         let passed = from.min(to)..from.max(to);
-        if let Some(cause) = self.misleading_response(client, id, from, reason) {
+        if let Some(cause) = self.misleading_response(client, id, from, to, reason) {
             self.ledger.note(self.now, Order, position, cause).over(passed);
             return;
         }
@@ -284,7 +285,8 @@ impl ClusterState {
         &self,
         client: Name,
         id: TopicPartition,
-        position: Offset,
+        from: Offset,
+        to: Offset,
         reason: ResetReason,
     ) -> Option<Cause> {
         match reason {
@@ -299,11 +301,39 @@ impl ClusterState {
             ResetReason::OutOfRange if self.cannot_detect_deposed_leader(client, id) => {
                 let partition = self.known(id)?;
                 let mut deposed = partition.leaders_before(partition.leader_epoch);
-                let is_short = deposed.any(|leader| leader.log.log_end() < position);
+                let is_short = deposed.any(|leader| leader.log.log_end() < from);
                 if is_short { Some(Cause::BelievedDeposed) } else { None }
+            }
+            ResetReason::Truncation if self.has_believed_deleted_log(client, id, to) => {
+                Mark::ValidatedAgainstDeletedTopic.hit();
+                Some(Cause::TopicRecreated)
             }
             ResetReason::OutOfRange | ResetReason::Truncation => None,
         }
+    }
+
+    /// Whether the leader that moved a client back still leads a deleted partition of this name,
+    /// whose log reaches the new position. A client accepts any other topic id as news
+    /// (`Metadata.updateLatestMetadata`), and OffsetForLeaderEpoch has no topic id.
+    fn has_believed_deleted_log(&self, client: Name, id: TopicPartition, to: Offset) -> bool {
+        let Some(epoch) = self.believed_epoch(client, id) else { return false };
+        let Some(current) = self.known(id) else { return false };
+
+        for deleted in (1..id.nth).filter_map(|nth| self.deleted.get(&id.of_nth(nth))) {
+            let election = deleted.elections.iter().find(|election| election.epoch == epoch);
+            let Some(&Election { leader, .. }) = election else { continue };
+            let has_heard =
+                deleted.dropped_by.contains(&leader) || current.replica(leader).is_some();
+            if !has_heard && to <= deleted.log_end(leader).max(deleted.reached) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The epoch of the leader that last rejected the client's position.
+    fn believed_epoch(&self, client: Name, id: TopicPartition) -> Option<LeaderEpoch> {
+        self.decisions.positions.get(&(client, id.plain()))?.believed
     }
 
     /// The deletion of an offset, if a leader lacks it too. A consumer must return to the leader if
@@ -330,12 +360,7 @@ impl ClusterState {
 
     /// Whether the leader that last rejected the client's position has a successor.
     fn has_believed_deposed(&self, client: Name, id: TopicPartition) -> bool {
-        let believed = self
-            .decisions
-            .positions
-            .get(&(client, id.plain()))
-            .and_then(|position| position.believed);
-        believed
+        self.believed_epoch(client, id)
             .zip(self.known(id))
             .is_some_and(|(believed, partition)| believed < partition.leader_epoch)
     }

@@ -58,6 +58,7 @@ impl ClusterState {
             let was_enabled = self.settings.brokers.unclean_leader_election_enable;
             Mark::UncleanByChangedDefault.hit_if(!was_enabled && self.settings.topic(id).is_none());
             self.ledger.begin(self.now, Durability, Subject::Partition(id), Cause::UncleanElection);
+            self.partitions[index].unclean_epoch = *leader_epoch;
         }
 
         self.note_candidates(index);
@@ -173,6 +174,16 @@ impl ClusterState {
             .max()
             .unwrap_or(Offset::ZERO);
         self.note_inherited_positions(id, end);
+    }
+
+    /// A broker has heard that a topic is deleted.
+    pub(super) fn topic_dropped(&mut self, machine: Name, topic: Name) {
+        let broker = self.broker_id(machine);
+        for partition in self.deleted.values_mut() {
+            if partition.id.topic.0.as_str() == topic.as_str() {
+                partition.dropped_by.push(broker);
+            }
+        }
     }
 
     /// A broker that has not heard of the deletion still lets consumers advance.

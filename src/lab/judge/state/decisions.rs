@@ -120,7 +120,10 @@ impl ClusterState {
                     self.note_transactional_write(log.id, producer_id);
                 }
             }
-            Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
+            Detail::OffsetsDeleted { topic } => {
+                self.topic_dropped(machine, topic);
+                self.offsets_deleted(machine, topic);
+            }
             Detail::JoinInDoubt => {
                 // A run on Kafka does not see the decisions of a coordinator.
                 if let Some(member) = members.get(&machine)

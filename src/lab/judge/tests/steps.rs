@@ -308,6 +308,10 @@ impl Story {
                 self.push(&machine, TraceKind::Stopped { power_lost: true });
             }
             "loses-index" => self.state.write_is_lost(broker, "data/orders-0/0.txnindex", None),
+            "drops-topic" => {
+                let topic = id.topic.0.as_str().into();
+                self.observe(&machine, Observation::Detail(Detail::OffsetsDeleted { topic }));
+            }
             "drops-cache" => self.expose_lie(broker, step),
             "loses-disk" => self.state.log_is_gone(&machine, &id),
             "shuts-down" => self.observe(&machine, Observation::Broker(BrokerEvent::CleanShutdown)),

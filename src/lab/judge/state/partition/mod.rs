@@ -37,8 +37,12 @@ pub struct Partition {
     /// has grown.
     pub(crate) replicas_min: usize,
     pub(crate) created: Option<Moment>,
+    /// The brokers that have heard of the deletion of its topic.
+    pub(crate) dropped_by: Vec<BrokerId>,
 
     pub(crate) elections: Vec<Election>,
+    /// The leader epoch of the last unclean election, or of an ISR that a cancellation has forced.
+    pub(crate) unclean_epoch: LeaderEpoch,
     pub(crate) takeovers: Vec<Takeover>,
     /// The broker that began to lead in each epoch, also if that epoch was over by then.
     pub(crate) leaders: BTreeMap<LeaderEpoch, BrokerId>,
@@ -135,10 +139,14 @@ impl Partition {
             replicas: Vec::new(),
             replicas_min: usize::MAX,
             created: None,
+            dropped_by: Vec::new(),
+
             elections: Vec::new(),
+            unclean_epoch: LeaderEpoch::NONE,
             takeovers: Vec::new(),
             leaders: BTreeMap::new(),
             logs: Vec::new(),
+
             high_watermark: Offset::ZERO,
             reached: Offset::ZERO,
             committed: Vec::new(),

@@ -163,9 +163,15 @@ impl ClusterState {
         let breach = leader_completeness::check(partition, broker, epoch, lacks);
         self.note_allowed_losses(index, broker, lacks);
 
-        // These causes have had their effect, and must not excuse a later takeover.
+        // An unclean change in a later epoch has yet to take effect.
         let subject = Subject::Partition(id);
-        self.ledger.end(self.now, Durability, subject, Cause::UncleanElection);
+        let is_unclean_pending = epoch < self.partitions[index].unclean_epoch;
+        Mark::TakeoverBeforeUncleanChange.hit_if(is_unclean_pending);
+
+        // These causes have had their effect, and must not excuse a later takeover.
+        if !is_unclean_pending {
+            self.ledger.end(self.now, Durability, subject, Cause::UncleanElection);
+        }
         self.ledger.end(
             self.now,
             Durability,
