@@ -606,3 +606,28 @@ fn the_sends_of_every_client_expire_in_an_outage_as_configured() {
         short.assert(short.run.metric("failed") <= may_fail);
     }
 }
+
+#[test]
+fn the_advice_for_a_full_group_names_its_limit_and_helps() {
+    for mut case in cases(2, 24) {
+        let protocol = case.alternate(&["classic", "consumer"]);
+        let key = case.alternate(&["group.max.size", "group.consumer.max.size"]);
+        let size = case.draw(1..4);
+        let limit = format!("'{key}' = {size}");
+
+        case.with(&limit).topic("t", 4);
+        case.producer("t", 20).with("rate = 1");
+        for _ in 0..=size {
+            case.member("t").with(&format!("config.'group.protocol' = '{protocol}'"));
+        }
+        let last_start = case.draw(5..10);
+        case.start(last_start);
+
+        let full = play(&case.text);
+        full.assert(full.why() == Some(Mode::MemberRejected));
+        full.assert(full.answer().contains(key) && full.answer().contains("raise its limit"));
+
+        let raised = play(&case.text.replace(&limit, &format!("'{key}' = {}", size + 1)));
+        raised.assert(!raised.has_mode(Mode::MemberRejected));
+    }
+}
