@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_account::Period;
-use faultline_judge::{Rule, Violation};
+use faultline_judge::Violation;
+use faultline_judge::breach::Breach;
 use faultline_protocol::coordinators::{TRANSACTION_TOPIC, partition_for};
-use faultline_protocol::observe::{EndedBy, LogEvent, Observation, TransactionEvent};
+use faultline_protocol::observe::{EndedBy, LogEvent, Observation, ReplicaEvent, TransactionEvent};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{Awaited, OperationError, TraceKind, TransactionCall};
 use faultline_world::Time;
@@ -93,8 +94,8 @@ impl Run<'_> {
             && transaction.asked_to_end().is_none_or(|asked| decided < asked)
     }
 
-    /// A loss in the coordinator's log during the transaction of a send, if that transaction was
-    /// still open when the send `failed`.
+    /// A loss that took the state of a send's transaction from its coordinator, if that transaction
+    /// was still open when the send `failed`.
     pub(crate) fn loss_of_transaction(&self, sent: usize, failed: usize) -> Option<&Violation> {
         let transaction = self.transaction_at(sent)?;
         if transaction.decided.is_some_and(|at| at < failed) {
@@ -104,10 +105,27 @@ impl Run<'_> {
         let partitions = self.variant.cluster.config.transactions.topic_num_partitions;
         let log = format!("{TRANSACTION_TOPIC}-{}", partition_for(&transaction.id, partitions));
         self.outcome.violations.iter().find(|violation| {
-            violation.rule == Rule::LeaderCompleteness
-                && violation.subject.partition().is_some_and(|it| it.name.as_str() == log)
+            violation.subject.partition().is_some_and(|it| it.name.as_str() == log)
                 && (transaction.began()..failed).contains(&violation.event.0)
+                && self.has_lost_state(transaction.id, violation)
         })
+    }
+
+    /// Whether a new leader of the coordinator's log lacks the latest record of a transactional id.
+    fn has_lost_state(&self, id: Name, violation: &Violation) -> bool {
+        let Breach::LeaderLacks { from, .. } = violation.breach else { return false };
+        let Some(log) = violation.subject.partition() else { return false };
+        let mut earlier = self.trace.range(0..violation.event.0);
+        let Some((stored, _)) = earlier.rfind(|(_, it)| is_stored_state(&it.what, id)) else {
+            return false;
+        };
+
+        // No event has the offset of that record. The coordinator reports a state when it is
+        // committed, so the record lies between the last two high watermarks.
+        let events = self.partition_events(log.name, 0..stored).rev();
+        let own = events.filter(|(at, _)| self.machine(*at) == self.machine(stored));
+        let mut high_watermarks = own.filter_map(|(_, what)| high_watermark(what));
+        from.0 <= high_watermarks.nth(1).unwrap_or(0)
     }
 
     fn collect_transactions(&self) -> Transactions {
@@ -221,6 +239,19 @@ impl Run<'_> {
             matches!(self.fact(*at), Some(Fact::TransactionDecided { by: EndedBy::Timeout, .. }))
         })
     }
+}
+
+/// Whether a coordinator reports a state of this transactional id that it has written to its log.
+fn is_stored_state(what: &TraceKind, id: Name) -> bool {
+    let TraceKind::Observed(Observation::Transaction(own, event)) = what else { return false };
+    **own == *id
+        && !matches!(event, TransactionEvent::AwaitsClock { .. } | TransactionEvent::Marked { .. })
+}
+
+fn high_watermark(what: &TraceKind) -> Option<i64> {
+    let TraceKind::Observed(Observation::Replica(_, event)) = what else { return None };
+    let ReplicaEvent::HighWatermark { offset, .. } = event else { return None };
+    Some(offset.0)
 }
 
 impl Story<'_, '_> {
