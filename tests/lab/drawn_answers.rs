@@ -7,7 +7,7 @@ use std::ops::Range;
 use faultline_config::{ClientProfile, Trait};
 use faultline_experiment::{Budget, investigate};
 use faultline_judge::RunOutcome;
-use faultline_report::{Check, Harm, JudgedRun, Look, Mode, write_answer};
+use faultline_report::{Check, Harm, JudgedRun, Look, Mode, RemedyKind, write_answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sweep;
@@ -128,6 +128,12 @@ impl Played {
 
     fn has_mode(&self, mode: Mode) -> bool {
         self.run.modes.iter().any(|it| it.mode == Some(mode))
+    }
+
+    /// Whether a remedy of this kind has these words in its name, and leaves none of its harm.
+    fn offers(&self, kind: RemedyKind, words: &str) -> bool {
+        let mut remedies = self.run.remedies.iter();
+        remedies.any(|it| it.kind == kind && it.change.contains(words) && it.rest == 0)
     }
 
     /// The answer on one line.
@@ -629,5 +635,124 @@ fn the_advice_for_a_full_group_names_its_limit_and_helps() {
 
         let raised = play(&case.text.replace(&limit, &format!("'{key}' = {}", size + 1)));
         raised.assert(!raised.has_mode(Mode::MemberRejected));
+    }
+}
+
+/// The coordinator flushes its log when the first transaction of `job` is complete. During the
+/// second one, it loses the records of `other`, and later that of `job`.
+#[test]
+fn a_forgotten_transaction_is_not_blamed_on_the_loss_of_another() {
+    for mut case in cases(2, 10) {
+        let second_loss = case.draw(32..36);
+
+        case.text = case.text.replace("brokers = 1", "brokers = 1\nwriteback = 'never'");
+        case.with("'transaction.version' = 0\n'log.flush.interval.messages' = 4");
+        case.with("'log.flush.offset.checkpoint.interval.ms' = 500");
+        case.with("'log.initial.task.delay.ms' = 500");
+        case.topic("t", 1);
+        case.setting("flush.messages", 1);
+        case.producer("t", 20).with("rate = 0.5\ntransaction = 10\naborts = 2");
+        case.with("config.'transactional.id' = 'job'");
+        case.producer("t", 9).start(19).with("rate = 1\nexit-after = '300ms'");
+        case.with("config.'transactional.id' = 'other'");
+        case.fault("power-loss", "broker(1)", 19..20);
+        case.fault("power-loss", "broker(1)", second_loss..second_loss + 1);
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::ReplicaLostPower));
+        played.assert(played.answer().contains(&format!("lost power at {second_loss}.5 s")));
+    }
+}
+
+#[test]
+fn a_key_that_moves_is_blamed_on_the_partitioner_only_if_that_has_no_hash() {
+    for mut case in cases(3, 30) {
+        let client = case.alternate(&["kafka-go", "java", "librdkafka"]);
+        let count = case.draw(3..8);
+
+        case.topic("t", 2);
+        case.producer("t", 80).with(&format!("rate = 20\nkeys = 20\nclient = '{client}'"));
+        case.setting("metadata.max.age.ms", 500);
+        case.member("t").start(6).with("config.'auto.offset.reset' = 'earliest'");
+        case.setting("max.partition.fetch.bytes", 200);
+        case.with("[[fault]]\nat = '2s'\ndo = 'create-partitions'\ntarget = 't'");
+        case.with(&format!("count = {}", count * 2 + 1));
+
+        let played = play(&case.text);
+        played.assert(played.has_mode(Mode::KeyInSeveralPartitions) == (client == "kafka-go"));
+        played.assert(played.has_mode(Mode::PartitionCountChanged) == (client != "kafka-go"));
+    }
+}
+
+#[test]
+fn separate_transactional_ids_are_a_trade() {
+    for mut case in cases(2, 10) {
+        let key = case.alternate(&["'transactional.id'", "transactional.id"]);
+
+        case.topic("t", 1);
+        for start in [0, case.draw(1..4)] {
+            case.producer("t", 10).start(start).with(&format!("rate = 2\nconfig.{key} = 'job'"));
+        }
+
+        let played = play(&case.text).investigated();
+        played.assert(played.offers(RemedyKind::Trade, "a transactional.id for each producer"));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn disks_of_one_fault_take_turns_even_in_a_short_run() {
+    for mut case in cases(2, 10) {
+        let at = case.draw(3..8);
+        let replicas = case.alternate(&[1, 3]);
+
+        case.text = case.text.replace(CLUSTER, "duration = '12s'");
+        case.with(&format!("[[topic]]\nname = 't'\nreplication-factor = {replicas}"));
+        case.producer("t", 10).with("rate = 1");
+        case.fault("disk-replace", "disk(brokers)", at..at + 1);
+
+        let played = play(&case.text).investigated();
+        played.assert(played.offers(RemedyKind::Fix, "one machine at a time"));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn an_operator_is_advised_not_to_enable_unclean_elections() {
+    for mut case in cases(2, 10) {
+        let at = case.draw(2..6);
+        let target = case.alternate(&["t", "brokers"]);
+
+        case.text = case.text.replace(CLUSTER, "");
+        case.with("[[topic]]\nname = 't'\nreplicas = [[1, 2]]");
+        case.producer("t", 10).with("rate = 1");
+        case.fault("controlled-shutdown", "broker(2)", at..13);
+        case.fault("crash", "broker(1)", 12..30);
+        case.with(&format!("[[fault]]\nat = '1s'\ndo = 'alter-config'\ntarget = '{target}'"));
+        case.with("config.'unclean.leader.election.enable' = true");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.offers(RemedyKind::Fix, "do not switch unclean elections on"));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn more_deliveries_are_a_fix_only_for_a_short_failure() {
+    for mut case in cases(2, 10) {
+        let seconds = case.alternate(&[1, 20]);
+        let ms = case.draw(150..200);
+
+        case.with("'share.coordinator.state.topic.replication.factor' = 1");
+        case.with("'share.coordinator.state.topic.min.isr' = 1");
+        case.topic("t", 1);
+        case.producer("t", 8).with("rate = 1");
+        case.with("[[workload]]\nkind = 'share'\ntopic = 't'\ngroup = 'g'\non-error = 'release'");
+        case.processing_ms(ms).setting("share.delivery.count.limit", 2);
+        case.fault("processing-fails", MEMBER, 2..2 + seconds);
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(Mode::DeliveriesUsedUp));
+        played.assert(played.offers(RemedyKind::Fix, "count.limit=10") == (seconds == 1));
     }
 }

@@ -128,9 +128,12 @@ fn disks_that_were_replaced_together_are_replaced_in_turn() {
         (report.remedies[0].change.as_str(), report.remedies[0].effect.after),
         ("one machine at a time, 15s apart", 0)
     );
-    // Faults that come after the last record would seem to pause nobody.
+
+    // Faults that come after the last record would seem to pause nobody, so the load must last.
     let short = investigated(&steady(20, &faults.join(", ")));
-    assert!(short.remedies.iter().all(|remedy| !remedy.change.contains("at a time")));
+    let fix = &short.remedies[0];
+    assert!(fix.change.contains("at a time"), "{}", fix.change);
+    assert!(fix.scenario.contains("\"71s\"") && fix.scenario.contains("records = 78"));
 }
 
 #[test]

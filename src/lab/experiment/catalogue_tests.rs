@@ -11,11 +11,9 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Variant, find_files, parse, render};
 use faultline_statement::Mode;
 use faultline_verdict::{Occurrence, Remedy};
-use toml_edit::{DocumentMut, value};
 
 use super::*;
 use crate::candidates::{Candidate, Candidates};
-use crate::edit::tables;
 use crate::lab::Plan;
 
 /// The modes that a change may bring are compared on this many seeds.
@@ -71,15 +69,9 @@ impl Outcomes {
     }
 }
 
-/// Tries the changes that the catalogue lists for `claimed` against the `gauge` of a run, and one
-/// `by_hand`. `None` if the damage is too rare to test.
-fn outcomes(
-    scenario: &Scenario,
-    text: &str,
-    gauge: Gauge,
-    claimed: Mode,
-    by_hand: Option<Plan>,
-) -> Option<Outcomes> {
+/// Tries the changes that the catalogue lists for `claimed` against the `gauge` of a run.
+/// `None` if the damage is too rare to test.
+fn outcomes(scenario: &Scenario, text: &str, gauge: Gauge, claimed: Mode) -> Option<Outcomes> {
     let mut lab = Lab::open(scenario, scenario.seed, None, Budget::RUN);
     let mut survey = Survey::new(&lab, gauge);
     survey.extend(&mut lab).ok()?;
@@ -93,12 +85,8 @@ fn outcomes(
         outcome(&mut lab, &survey, &plan, change.name(&scenario.variants[0]))
     };
     let mut try_all = |all: Vec<Candidate>| all.into_iter().filter_map(&mut try_one).collect();
-    let mut preventions: Vec<Outcome> = try_all(candidates.against([claimed]));
+    let preventions = try_all(candidates.against([claimed]));
     let false_remedies = try_all(candidates.each(claimed.false_remedies()));
-
-    if let Some(plan) = by_hand {
-        preventions.extend(outcome(&mut lab, &survey, &plan, "the change by hand".to_owned()));
-    }
     Some(Outcomes { preventions, false_remedies })
 }
 
@@ -184,7 +172,7 @@ fn the_example_of_the_readme_is_not_about_page_caches() {
     let text = text_of(SHIPPED, "leader-power-loss").unwrap();
     let (scenario, gauge) = variant_with(&text, right).expect("it has that mode");
     let objections = |mode| {
-        outcomes(&scenario, &text, gauge, mode, None).unwrap().objections(mode, gauge.harm, is_real)
+        outcomes(&scenario, &text, gauge, mode).unwrap().objections(mode, gauge.harm, is_real)
     };
     assert_eq!(objections(right), [""; 0]);
     let wrong = objections(Mode::OnlyInPageCaches);
@@ -201,7 +189,7 @@ fn objections_in(text: &str, mode: Mode, is_preventable: bool) -> Vec<String> {
     if !has_preventions && mode.false_remedies().is_empty() {
         return Vec::new();
     }
-    let Some(mut outcomes) = outcomes(&scenario, text, gauge, mode, None) else {
+    let Some(mut outcomes) = outcomes(&scenario, text, gauge, mode) else {
         return vec!["it is too rare".to_owned()];
     };
     outcomes.preventions.retain(|_| is_preventable);
@@ -261,52 +249,6 @@ fn shrunk(mut scenario: Scenario, gauge: Gauge) -> Scenario {
     scenario
 }
 
-/// A client that dies of a timeout has the mode of its wait, and waits are not tested in generated
-/// runs. The second mode of its story names the timeout, so that claim is tested.
-fn limit_behind_death(scenario: &Scenario, gauge: Gauge) -> Option<Mode> {
-    if gauge.harm != Harm::FatalError {
-        return None;
-    }
-
-    let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
-    let report = JudgedRun::of(scenario, 0, &outcome);
-    let own = report.modes.iter().find(|it| it.harm == gauge.harm && it.mode == gauge.mode)?;
-    own.story.as_ref()?.with.filter(|it| *it == Mode::TransactionEndedByOthers)
-}
-
-/// Follows the general advice against a mode where no candidate does. Candidates neither overrule
-/// an operator, nor keep a producer from fencing its predecessor.
-fn advice_by_hand(scenario: &Scenario, text: &str, mode: Mode) -> Option<Plan> {
-    let edited = if mode == Mode::UncleanElection {
-        const KEY: &str = "\"unclean.leader.election.enable\"";
-        text.replace(&format!("{KEY} = true"), &format!("{KEY} = false"))
-    } else if mode == Mode::TransactionEndedByOthers {
-        with_own_transactional_ids(text)
-    } else {
-        return None;
-    };
-    if edited == text {
-        return None;
-    }
-
-    let changed = parse(&scenario.name, "", &edited).unwrap();
-    Some(Plan::edited(scenario, &edited, changed))
-}
-
-fn with_own_transactional_ids(text: &str) -> String {
-    let mut document: DocumentMut = text.parse().unwrap();
-    let mut taken = BTreeSet::new();
-    for (index, workload) in tables(&mut document, "workload").into_iter().enumerate() {
-        let config = workload.get_mut("config").and_then(|it| it.as_table_like_mut());
-        let Some(id) = config.and_then(|it| it.get_mut("transactional.id")) else { continue };
-        let is_first = taken.insert(id.as_str().unwrap().to_owned());
-        if !is_first {
-            *id = value(format!("own-{index}"));
-        }
-    }
-    document.to_string()
-}
-
 #[test]
 #[ignore = "long; `cargo xtask test experiments` runs it"]
 fn generated_and_shrunk_runs_agree_with_the_catalogue() {
@@ -339,9 +281,7 @@ fn generated_and_shrunk_runs_agree_with_the_catalogue() {
             let gauge = Gauge { harm: it.harm, mode: it.mode, with: None };
             let scenario = shrunk(scenario.clone(), gauge);
             let text = render(&scenario, &[]);
-            let claimed = limit_behind_death(&scenario, gauge).unwrap_or(mode);
-            let by_hand = advice_by_hand(&scenario, &text, claimed);
-            let Some(mut outcomes) = outcomes(&scenario, &text, gauge, claimed, by_hand) else {
+            let Some(mut outcomes) = outcomes(&scenario, &text, gauge, mode) else {
                 continue;
             };
 
@@ -349,18 +289,11 @@ fn generated_and_shrunk_runs_agree_with_the_catalogue() {
                 outcomes.preventions.clear();
             }
 
-            // Even a poll of one record is repeated if a fault interrupts it, so half must do.
-            if mode == Mode::ProcessedNotAcknowledged {
-                for prevention in &mut outcomes.preventions {
-                    prevention.is_gone |= prevention.is_halved;
-                }
-            }
-
             if outcomes.preventions.len() + outcomes.false_remedies.len() > 0 {
-                tested.insert(claimed);
+                tested.insert(mode);
             }
             // The remaining faults meet a changed run at other moments, so only a new loss counts.
-            let found = outcomes.objections(claimed, gauge.harm, |harm| harm == Harm::Lost);
+            let found = outcomes.objections(mode, gauge.harm, |harm| harm == Harm::Lost);
             let name = mode.name();
             all.extend(found.iter().map(|it| format!("{name} in seed {seed}: {it}\n{text}")));
         }

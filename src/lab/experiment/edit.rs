@@ -172,6 +172,15 @@ pub fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Vec<&'a mut dyn 
     }
 }
 
+/// Adds a fault after the others, so that those keep their numbers.
+pub(crate) fn add_fault(document: &mut DocumentMut, fault: Table) -> Option<()> {
+    match document.get_mut("fault")? {
+        Item::ArrayOfTables(faults) => faults.push(fault),
+        inline => inline.as_array_mut()?.push(fault.into_inline_table()),
+    }
+    Some(())
+}
+
 impl Edit {
     pub fn new(place: Place, key: &str, value: &str) -> Edit {
         Edit {

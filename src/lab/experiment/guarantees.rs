@@ -7,6 +7,7 @@ use faultline_config::EffectiveTopicConfig;
 use faultline_explain::Harm;
 use faultline_scenario::Variant;
 use faultline_verdict::JudgedRun;
+use itertools::Itertools as _;
 
 /// What an application can rely on, and a candidate may give up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,6 +20,8 @@ pub enum Guarantee {
     Order,
     /// The producers write at their rate.
     Load,
+    /// A producer stops an earlier one with the same transactional id.
+    Fencing,
 }
 
 impl Guarantee {
@@ -44,6 +47,10 @@ impl Guarantee {
             weakened.push(Guarantee::Order);
         }
 
+        if transactional_ids(after) > transactional_ids(before) {
+            weakened.push(Guarantee::Fencing);
+        }
+
         // No candidate raises a rate.
         let mut producers = before.producers().zip(after.producers());
         if producers.any(|((_, old, _), (_, new, _))| old.rate != new.rate) {
@@ -58,6 +65,7 @@ impl Guarantee {
             Guarantee::Retention => &[Harm::Deleted, Harm::Skipped],
             Guarantee::Order => &[Harm::Reordered, Harm::Skipped],
             Guarantee::Load => &[],
+            Guarantee::Fencing => &[Harm::Duplicated],
         }
     }
 }
@@ -92,6 +100,10 @@ impl Expected {
 fn transaction_copies(variant: &Variant) -> i64 {
     let cluster = &variant.cluster;
     i64::from(cluster.config.transactions.topic_min_isr).min(cluster.brokers.into())
+}
+
+fn transactional_ids(variant: &Variant) -> usize {
+    variant.producers().map(|(.., config)| &config.transactional_id).sorted().dedup().count()
 }
 
 fn is_less_durable(old: &EffectiveTopicConfig, new: &EffectiveTopicConfig) -> bool {

@@ -27,6 +27,7 @@ mod lab;
 mod overrides;
 mod programs;
 mod remedies;
+mod roll;
 mod schedule;
 mod seeds;
 mod survey;

@@ -1,22 +1,19 @@
-//! The remedies that are actions of an operator, and not settings. Each changes the schedule of
-//! faults or of clients.
+//! The remedies that are actions of an operator, and not one value of a setting. Each changes
+//! single faults or clients.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::GroupProtocol;
-use faultline_scenario::{
-    Action, DiskAction, Fault, ProcessAction, Variant, When, Workload, format_duration,
-    parse_duration,
-};
+use faultline_scenario::{Action, AdminAction, Variant, Workload, format_duration, parse_duration};
 use faultline_trace::broker_of;
 use faultline_verdict::JudgedRun;
-use toml_edit::{DocumentMut, Item, Table, value};
+use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
-use super::edit::tables;
+use super::edit::{add_fault, tables};
+use super::roll::{GAP, Roll, is_planned};
 
-/// The time between the return of one broker and the stop of the next. A replica of a scenario
-/// catches up within it.
-const GAP: Duration = Duration::from_secs(15);
+const UNCLEAN_ELECTIONS: &str = "unclean.leader.election.enable";
 
 /// The time that a member gets to close, before its successor starts.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -24,8 +21,12 @@ const HANDOVER: Duration = Duration::from_secs(2);
 /// A change of the schedule. Faults are named by their indexes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Procedure {
-    /// These faults begin at these times, so that they follow each other.
-    OneAtATime(Vec<(usize, Duration)>),
+    /// The planned stops follow each other.
+    OneAtATime(Roll),
+    /// These faults no longer enable unclean elections.
+    KeepElectionsClean(Vec<usize>),
+    /// No producer takes the transactional id of another.
+    OwnTransactionalIds,
     /// The broker is started again when a fault of its disk has ended.
     Restart { broker: i32, after: usize },
     /// The members of a group that have started by this time stop at it.
@@ -38,6 +39,8 @@ impl Procedure {
             Procedure::OneAtATime(_) => {
                 format!("one machine at a time, {} apart", format_duration(GAP))
             }
+            Procedure::KeepElectionsClean(_) => "do not switch unclean elections on".to_owned(),
+            Procedure::OwnTransactionalIds => "a transactional.id for each producer".to_owned(),
             Procedure::Restart { broker, after } => {
                 format!("restart broker-{broker} when fault {} has ended", after + 1)
             }
@@ -50,6 +53,8 @@ impl Procedure {
     pub(crate) fn caveat(&self) -> &'static str {
         match self {
             Procedure::OneAtATime(_) => "wait-for-isr",
+            Procedure::KeepElectionsClean(_) => "stays-offline",
+            Procedure::OwnTransactionalIds => "no-fencing",
             Procedure::Restart { .. } => "needs-restart",
             Procedure::StopMembers { .. } => "group-pauses",
         }
@@ -58,25 +63,21 @@ impl Procedure {
     /// Returns `None` if the file does not have the faults.
     pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {
         match self {
-            Procedure::OneAtATime(starts) => {
+            Procedure::OneAtATime(roll) => roll.apply(document)?,
+            Procedure::KeepElectionsClean(indexes) => {
                 let mut faults = tables(document, "fault");
-                for (index, at) in starts {
-                    let fault = faults.get_mut(*index)?;
-                    fault.remove("when");
-                    fault.remove("after");
-                    fault.insert("at", value(format_duration(*at)));
+                for index in indexes {
+                    *property(*faults.get_mut(*index)?, UNCLEAN_ELECTIONS)? = value(false);
                 }
             }
+            Procedure::OwnTransactionalIds => separate_transactional_ids(document)?,
             Procedure::Restart { broker, after } => {
                 let restart = Table::from_iter([
                     ("when", format!("fault({}).ended", after + 1)),
                     ("do", "restart".to_owned()),
                     ("target", format!("broker({broker})")),
                 ]);
-                match document.get_mut("fault")? {
-                    Item::ArrayOfTables(faults) => faults.push(restart),
-                    inline => inline.as_array_mut()?.push(restart.into_inline_table()),
-                }
+                add_fault(document, restart)?;
             }
             Procedure::StopMembers { group, at } => {
                 for workload in tables(document, "workload") {
@@ -105,46 +106,63 @@ impl Procedure {
     }
 }
 
-/// Whether an operator chooses the time of a fault. Nobody can ask crashes to take turns.
-fn is_planned(fault: &Fault) -> bool {
-    matches!(
-        fault.action,
-        Action::Disk { what: DiskAction::Replace, .. }
-            | Action::Process(ProcessAction::ControlledShutdown)
-    )
+/// A property in the `config` of a table. TOML reads a name without quotes as nested tables.
+fn property<'a>(table: &'a mut dyn TableLike, key: &str) -> Option<&'a mut Item> {
+    let mut item = table.get_mut("config")?;
+    let path = if item.get(key).is_some() { vec![key] } else { key.split('.').collect() };
+    for name in path {
+        item = item.as_table_like_mut()?.get_mut(name)?;
+    }
+    Some(item)
 }
 
-/// Postpones each planned stop that begins before the previous machine has been back for [`GAP`].
-pub(crate) fn one_at_a_time(variant: &Variant, run: &JudgedRun) -> Option<Procedure> {
-    let mut stops = Vec::new();
-    for (index, (fault, fired)) in variant.faults.iter().zip(&run.faults).enumerate() {
-        let start = match fault.when {
-            When::At(at) => Some(at),
-            When::Condition(_) => fired.at_ms.map(Duration::from_millis),
-        };
-        if is_planned(fault)
-            && let Some(at) = start
-            && let Some(duration) = fault.duration
+/// Returns `None` if no two workloads have the same id.
+fn separate_transactional_ids(document: &mut DocumentMut) -> Option<()> {
+    let mut taken = BTreeSet::new();
+    let mut has_changed = false;
+    for (index, workload) in tables(document, "workload").into_iter().enumerate() {
+        let Some(id) = property(workload, "transactional.id") else { continue };
+        let is_first = taken.insert(id.as_str()?.to_owned());
+        if !is_first {
+            *id = value(format!("{}-workload-{}", id.as_str()?, index + 1));
+            has_changed = true;
+        }
+    }
+    if has_changed { Some(()) } else { None }
+}
+
+/// Applies if a producer has died that shares its id. Otherwise a new id could help only by chance,
+/// because it has another coordinator.
+pub(crate) fn own_transactional_ids(variant: &Variant, run: &JudgedRun) -> Option<Procedure> {
+    for workload in &variant.workloads {
+        let Some(config) = workload.producer_config() else { continue };
+        let id = &config.transactional_id;
+        let holders = variant.producers().filter(|(.., other)| other.transactional_id == *id);
+
+        let mut errors = run.figures.client_errors.iter();
+        let has_died = errors.any(|it| it.is_fatal && *it.client == *workload.name);
+        if has_died && !id.is_empty() && holders.count() > 1 {
+            return Some(Procedure::OwnTransactionalIds);
+        }
+    }
+    None
+}
+
+/// An operator who enables unclean elections during the run overrides the file's setting.
+pub(crate) fn no_unclean_override(variant: &Variant, _: &JudgedRun) -> Option<Procedure> {
+    let mut overrides = Vec::new();
+    for (index, fault) in variant.faults.iter().enumerate() {
+        if let Action::Admin(AdminAction::AlterConfig { config, .. }) = &fault.action
+            && config.get(UNCLEAN_ELECTIONS).is_some_and(|it| it == "true")
         {
-            stops.push((at, index, duration + fault.leeway.start + fault.leeway.duration));
+            overrides.push(index);
         }
     }
-    stops.sort();
 
-    let mut free_at = Duration::ZERO;
-    let mut postponed = Vec::new();
-    for (at, index, lasts) in stops {
-        // A stop that a condition starts would move with an earlier one, so it gets a time too.
-        if at < free_at || !postponed.is_empty() {
-            postponed.push((index, free_at.max(at)));
-        }
-        free_at = free_at.max(at) + lasts + GAP;
-    }
-
-    if postponed.is_empty() {
+    if overrides.is_empty() {
         return None;
     }
-    Some(Procedure::OneAtATime(postponed))
+    Some(Procedure::KeepElectionsClean(overrides))
 }
 
 /// Empties a group before the first member starts that shares no assignor with an earlier one.

@@ -127,7 +127,7 @@ modes! {
     UncleanElection {
         scenario: "unclean-election",
         advises: NoUncleanElections,
-        prevents: [NoUncleanElections, MinIsrTwo],
+        prevents: [NoUncleanElections + NoUncleanOverride, MinIsrTwo],
         costs: [
             OfflinePartition, OnlyOneCopy, BelowMinIsr, AcknowledgedBeforeReplication,
             EligibleButMoved,
@@ -143,7 +143,7 @@ modes! {
     }
     DiskLostItsData {
         scenario: "container-without-volume",
-        prevents: [ThreeReplicas, OneMachineAtATime, MinIsrTwo],
+        prevents: [ThreeReplicas, OneMachineAtATime, MinIsrTwo, ThreeReplicas + OneMachineAtATime],
         does_not: [FlushEachRecord],
         words: [
             "volume", "emptyDir", "ephemeral disk", "disk replaced", "fsync lies",
@@ -254,7 +254,7 @@ modes! {
     }
     LogReplaced {
         scenario: "missed-truncation",
-        prevents: [NoUncleanElections, MinIsrTwo, AcksAll, FlushEachRecord],
+        prevents: [NoUncleanElections + NoUncleanOverride, MinIsrTwo, AcksAll, FlushEachRecord],
         does_not: [ResetToEarliest],
         costs: [OfflinePartition, BelowMinIsr],
         words: [
@@ -362,10 +362,12 @@ modes! {
         scenario: "two-partitioners",
         prevents: [DefaultPartitioner],
         does_not: [Idempotence],
-        words: [
-            "ordering", "murmur2", "crc32", "partitioner", "add partitions",
-            "same key different partition",
-        ],
+        words: ["ordering", "murmur2", "crc32", "partitioner", "same key different partition"],
+    }
+    PartitionCountChanged {
+        scenario: "more-partitions-reorder",
+        does_not: [Idempotence],
+        words: ["ordering", "add partitions", "same key different partition"],
     }
     NoOrderAcrossPartitions {
         scenario: "no-key-no-order",
@@ -421,6 +423,7 @@ modes! {
         scenario: "fenced-predecessor",
         prevents: [
             LongerTransactionTimeout, SmallerPolls, LongerMaxPollInterval, LongerSessionTimeout,
+            OwnTransactionalIds, OwnTransactionalIds + LongerTransactionTimeout,
         ],
         does_not: [MoreRetries],
         words: [
@@ -715,7 +718,6 @@ modes! {
     }
     DeliveriesUsedUp {
         scenario: "share-database-down",
-        does_not: [HigherShareDeliveryCountLimit],
         words: ["archived", "delivery count", "release", "no backoff"],
     }
     PoisonTakesNeighbours {
@@ -738,7 +740,7 @@ modes! {
     }
     ProcessedNotAcknowledged {
         scenario: "share-member-cut-off",
-        prevents: [OneRecordPerPoll],
+        prevents: [OneRecordPerPoll, LongerLocks, OneRecordPerPoll + LongerLocks],
         words: ["at least once", "redelivery"],
     }
     NoOrderInShareGroup {

@@ -356,6 +356,10 @@ mod tests {
     #[test]
     fn every_prevention_belongs_to_a_mode_or_changes_the_structure() {
         let mut listed = STRUCTURE.to_vec();
+
+        // It outlasts only short failures, so no mode claims anything. The wider search tries it.
+        listed.push(Prevention::HigherShareDeliveryCountLimit);
+
         for mode in Mode::ALL {
             listed.extend(mode.preventions().concat());
             listed.extend_from_slice(mode.false_remedies());

@@ -12,8 +12,8 @@ use itertools::Itertools as _;
 use super::Rank;
 use super::seen::{Seen, above, below, roomier, rounded_down};
 use crate::edit::{Edit, Place};
-use crate::schedule;
 use crate::schedule::Procedure;
+use crate::{roll, schedule};
 
 /// How a prevention changes a scenario.
 pub(super) enum Recipe {
@@ -128,6 +128,11 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             row(Topic, "unclean.leader.election.enable", |it| {
                 when(it.config.unclean_leader_election_enable, false)
             })
+            .but("stays-offline"),
+            row(Cluster, "unclean.leader.election.enable", |it| {
+                when(it.broker().unclean_leader_election_enable, false)
+            })
+            .only_if(|it| it.relies_on_broker_defaults())
             .but("stays-offline"),
         ]),
         VerificationOfTransactions => {
@@ -421,14 +426,19 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             })
             .but("read-dead-letters"),
         ]),
-        HigherShareDeliveryCountLimit => {
-            Rows(vec![row(Consumer, "share.delivery.count.limit", |it| {
-                // After a crash, the restart spaces the deliveries out, so more of them can help.
-                it.on_error().filter(|it| *it == OnError::Release)?;
+        HigherShareDeliveryCountLimit => Rows(vec![
+            row(Consumer, "share.delivery.count.limit", |it| {
                 let most = it.broker().groups.share.bounds.max_deliveries;
                 when(i64::from(it.share_group()?.delivery_count_limit) < i64::from(most), most)
-            })])
-        }
+            })
+            .but("short-failures"),
+        ]),
+        LongerLocks => Rows(vec![
+            row(Consumer, "share.record.lock.duration.ms", |it| {
+                above(it.outage(), it.share_group()?.lock_duration)
+            })
+            .but("long-locks"),
+        ]),
         ShorterShareRecordLockDuration => {
             Rows(vec![row(Consumer, "share.record.lock.duration.ms", |it| {
                 let least = it.broker().groups.share.bounds.min_lock_ms;
@@ -637,7 +647,9 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
         DefaultFetchMaxWait => Recipe::DefaultOf("fetch.max.wait.ms"),
         ReplicationThrottles => Recipe::Throttles,
         NewestRelease => Recipe::Upgrade,
-        OneMachineAtATime => Recipe::Procedure(schedule::one_at_a_time),
+        OneMachineAtATime => Recipe::Procedure(roll::one_at_a_time),
+        NoUncleanOverride => Recipe::Procedure(schedule::no_unclean_override),
+        OwnTransactionalIds => Recipe::Procedure(schedule::own_transactional_ids),
         OldMembersStopFirst => Recipe::Procedure(schedule::old_members_stop_first),
         RestartAfterRepair => Recipe::Procedure(schedule::restart_after_repair),
     }

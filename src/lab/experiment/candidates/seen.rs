@@ -8,8 +8,8 @@ use faultline_config::{
     ShareGroupConfig,
 };
 use faultline_scenario::{
-    Action, DiskAction, FailoverOffsets, Membership, OnError, ProcessAction, ProduceLoad, Role,
-    Topic, Variant, Workload,
+    Action, AdminAction, DiskAction, FailoverOffsets, Membership, OnError, ProcessAction,
+    ProduceLoad, Role, Topic, Variant, Workload,
 };
 use faultline_trace::outcome::DiskUse;
 use faultline_verdict::{Figure, JudgedRun};
@@ -225,6 +225,14 @@ impl<'a> Seen<'a> {
     /// Whether groups fail over by the offsets that the mirror has translated.
     pub fn translates(&self) -> bool {
         self.resumes_synced() || self.variant.failover() == Some(FailoverOffsets::Checkpoints)
+    }
+
+    /// Whether records depend on a topic that no `[[topic]]` configures: the transaction log, or a
+    /// deleted topic that a client creates again.
+    pub(crate) fn relies_on_broker_defaults(&self) -> bool {
+        let mut faults = self.variant.faults.iter();
+        self.variant.has_transactions()
+            || faults.any(|it| matches!(it.action, Action::Admin(AdminAction::DeleteTopic { .. })))
     }
 
     pub(crate) fn has_filled_disk(&self) -> bool {

@@ -444,15 +444,20 @@ impl Story<'_, '_> {
             let producers = sends.map(|at| run.machine(at));
             let [one, other] =
                 producers.map(|it| Some(run.workload(it)?.producer_config()?.partitioner));
-            if one != other || one == Some(Partitioner::RoundRobin) {
+            let hash_alike = one == other && one != Some(Partitioner::RoundRobin);
+            if !hash_alike {
                 for producer in producers {
                     self.note_client_setting(producer, "partitioner.class");
                 }
             }
-            return Some(if have_same_key {
-                Mode::KeyInSeveralPartitions
-            } else {
+
+            // One hash gives a key two partitions only if their number has changed.
+            return Some(if !have_same_key {
                 Mode::NoOrderAcrossPartitions
+            } else if hash_alike && one.is_some() {
+                Mode::PartitionCountChanged
+            } else {
+                Mode::KeyInSeveralPartitions
             });
         }
 

@@ -207,6 +207,11 @@ mode-key-in-several-partitions = key in several partitions
         producers hash it differently.
     .fix = Give all producers the same partitioner, and let consumers catch up before you add partitions.
 
+mode-partition-count-changed = partition count changed
+    .rule = A key's partition is its hash modulo the number of partitions. When that number changes, newer records can
+        overtake those in the key's old partition.
+    .fix = Create enough partitions at the start, or stop the producers and let consumers catch up before you add more.
+
 mode-no-order-across-partitions = no order across partitions
     .rule = Kafka keeps the order only within a partition, and records without a common key go to different ones.
     .fix = Give the same key to records whose order matters.

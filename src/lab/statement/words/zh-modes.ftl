@@ -167,6 +167,10 @@ mode-key-in-several-partitions = 同一个 key 分散在多个分区
     .rule = Kafka 只保证分区内有序。分区数变化，或各生产者的哈希方式不同，key 就会换分区。
     .fix = 让所有生产者使用同一种分区器，并在增加分区前让消费者追平。
 
+mode-partition-count-changed = 分区数发生变化
+    .rule = key 所在的分区由哈希值对分区数取模得到。分区数变化后，新消息可能先于旧分区中的消息被处理。
+    .fix = 一开始就创建足够的分区，或在增加分区前先停止生产者，并让消费者追平。
+
 mode-no-order-across-partitions = 跨分区没有顺序
     .rule = Kafka 只保证分区内有序，没有相同 key 的消息会进入不同分区。
     .fix = 给需要保序的消息设置相同的 key。
