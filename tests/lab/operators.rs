@@ -136,6 +136,21 @@ fn disks_that_were_replaced_together_are_replaced_in_turn() {
     assert!(fix.scenario.contains("\"71s\"") && fix.scenario.contains("records = 78"));
 }
 
+/// Broker 3 would stop at 55 s, just before the load ends.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn taking_turns_is_no_fix_for_a_single_replica() {
+    let stop = "{ at = '5s', do = 'controlled-shutdown', target = 'brokers', for = '10s' }";
+    let file = steady(57, stop).replace("replication-factor = 3", "replicas = [[3]]")
+        + "config = { 'delivery.timeout.ms' = 4000, 'request.timeout.ms' = 2000 }\n";
+
+    let report = investigated(&file);
+    assert!(!report.remedies.is_empty());
+    for remedy in &report.remedies {
+        assert_ne!(remedy.change, "one machine at a time, 15s apart");
+    }
+}
+
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_broker_that_halted_on_a_full_disk_is_restarted() {

@@ -1,7 +1,7 @@
 //! Spaces out the stops that an operator plans, so that one machine is down at a time.
 //!
 //! A fault on several brokers becomes one fault for each. The run and its load are prolonged if
-//! they would end before the last stop, because a stop after all work would seem harmless.
+//! they would end before the last stop does, because a stop without load would seem harmless.
 
 use std::time::Duration;
 
@@ -36,6 +36,8 @@ struct Stop {
     /// Its start in the run under test.
     at: Duration,
     delay: Duration,
+    /// `None` if the machine does not return.
+    duration: Option<Duration>,
 }
 
 /// Whether an operator chooses the time of a fault. Nobody can ask crashes to take turns.
@@ -55,8 +57,8 @@ pub(crate) fn one_at_a_time(variant: &Variant, run: &JudgedRun) -> Option<Proced
         stop.delay = free_at.saturating_sub(stop.at);
 
         // Nobody can wait for a machine that does not return.
-        let Fault { duration, leeway, .. } = &variant.faults[stop.fault];
-        if let Some(duration) = *duration {
+        if let Some(duration) = stop.duration {
+            let leeway = &variant.faults[stop.fault].leeway;
             free_at = stop.start() + duration + leeway.start + leeway.duration + GAP;
         }
 
@@ -86,7 +88,8 @@ fn planned_stops(variant: &Variant, run: &JudgedRun) -> Vec<Stop> {
             continue;
         }
 
-        let stop = |target| Stop { fault: index, target, at, delay: Duration::ZERO };
+        let duration = fault.duration;
+        let stop = |target| Stop { fault: index, target, at, delay: Duration::ZERO, duration };
         match single_targets(variant, run, index) {
             Some(targets) => stops.extend(targets.into_iter().map(|target| stop(Some(target)))),
             None => stops.push(stop(None)),
@@ -145,7 +148,7 @@ impl Roll {
 
         let last = self.0.last()?;
         if let Some(end) = time_of(document.as_table(), "duration")
-            && end <= last.start()
+            && !last.ends_before(end)
         {
             document["duration"] = value(format_duration(end + last.delay));
         }
@@ -159,6 +162,10 @@ impl Stop {
         self.at + self.delay
     }
 
+    fn ends_before(&self, time: Duration) -> bool {
+        self.duration.is_some_and(|duration| self.start() + duration < time)
+    }
+
     fn write(&self, fault: &mut dyn TableLike) {
         fault.remove("when");
         fault.remove("after");
@@ -169,7 +176,7 @@ impl Stop {
     }
 }
 
-/// Gives more records to each producer that met the `last` stop, and would now end before it.
+/// Gives more records to each producer that met the `last` stop, and would not outlast it now.
 fn prolong_load(document: &mut DocumentMut, last: &Stop) {
     for workload in tables(document, "workload") {
         let Some(records) = number_of(workload, "records") else { continue };
@@ -179,7 +186,7 @@ fn prolong_load(document: &mut DocumentMut, last: &Stop) {
 
         let has_met_it = (start..end).contains(&last.at);
         let needed = records + rate * last.delay.as_secs_f64();
-        if has_met_it && end <= last.start() && needed <= records * GROWTH_MAX {
+        if has_met_it && !last.ends_before(end) && needed <= records * GROWTH_MAX {
             workload.insert("records", value(needed.ceil() as i64));
         }
     }
