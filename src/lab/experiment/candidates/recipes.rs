@@ -435,7 +435,10 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
         ]),
         LongerLocks => Rows(vec![
             row(Consumer, "share.record.lock.duration.ms", |it| {
-                above(it.outage(), it.share_group()?.lock_duration)
+                let now = it.share_group()?.lock_duration;
+                let enough_ms: u128 = above(it.outage(), now)?.parse().ok()?;
+                let most_ms = u128::try_from(it.broker().groups.share.bounds.max_lock_ms).ok()?;
+                when(now.as_millis() < most_ms, enough_ms.min(most_ms))
             })
             .but("long-locks"),
         ]),
