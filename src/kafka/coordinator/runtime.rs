@@ -273,9 +273,10 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// Whether the shard of a partition has loaded or written all offsets below `end`.
-    pub fn has_written(&self, partition: i32, end: Offset) -> bool {
-        self.partitions.get(&partition).is_some_and(|context| end <= context.last_written)
+    /// Whether the shard of a partition waits for the high watermark to reach `end`.
+    pub fn awaits(&self, partition: i32, end: Offset) -> bool {
+        let Some(context) = self.partitions.get(&partition) else { return false };
+        context.committed < end && end <= context.last_written
     }
 
     /// Whether a partition is being loaded, as of the last [`Runtime::take_responses`].

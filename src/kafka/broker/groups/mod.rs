@@ -174,7 +174,7 @@ impl Groups {
         // 4. The old coordinator confirms the write, although the record is gone.
         let confirms_writes = replicas.is_leader(key)
             || (self.unloading.contains_key(&key.index)
-                && self.coordinator.has_written(key.index, high_watermark)
+                && self.coordinator.awaits(key.index, high_watermark)
                 && cx.options.config.defects.has(Defect::DeposedCoordinatorConfirms));
         if !confirms_writes {
             return;

@@ -242,10 +242,10 @@ impl GroupCoordinator {
         self.runtime.on_high_watermark(self.metadata.at(clock), partition, offset, log);
     }
 
-    /// Whether the coordinator of a partition has loaded or written all offsets below `end`. Kafka
-    /// rejects any higher high watermark (`SnapshottableCoordinator.updateLastCommittedOffset`).
-    pub fn has_written(&self, partition: i32, end: Offset) -> bool {
-        self.runtime.has_written(partition, end)
+    /// Whether the coordinator of a partition waits for the high watermark to reach `end`. Kafka
+    /// rejects one beyond its last write (`SnapshottableCoordinator.updateLastCommittedOffset`).
+    pub fn awaits(&self, partition: i32, end: Offset) -> bool {
+        self.runtime.awaits(partition, end)
     }
 
     /// Replaces the settings of all groups. A member gets them with its next heartbeat.
