@@ -41,7 +41,7 @@ serde_json.workspace = true
 pub struct MutantsArgs {
     /// The mutants to try. Without any, all are tried, and reports/mutants.md is written.
     names: Vec<String>,
-    /// The length of the campaign. Mutants of the mirror get half as many seeds of its profile.
+    /// The length of the campaign. Mutants of the mirror get seeds of its own profile.
     #[arg(long, default_value_t = 1_200)]
     seeds: u64,
 }
@@ -107,11 +107,11 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     }
 
     let mut clean = BTreeMap::new();
-    for (profile, seeds) in [("all", *seeds), ("mirror", seeds / 2)] {
+    for profile in ["all", "mirror"] {
         if !mutants.iter().any(|mutant| is_chosen(mutant) && mutant.profile() == profile) {
             continue;
         }
-        let mut runs = run_seeds(&copy, profile, None, &Vec::from_iter(1..=seeds))?;
+        let mut runs = run_seeds(&copy, profile, None, &Vec::from_iter(1..=*seeds))?;
         for Run { seed, alarm, .. } in runs.extract_if(.., |run| run.alarm.is_some()) {
             let alarm = alarm.unwrap_or_default();
             println!(
