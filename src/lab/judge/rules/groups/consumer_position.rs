@@ -40,6 +40,9 @@ const DELETION_TAKES: Duration = Duration::from_secs(1);
 /// A member begins at a committed offset. A recreated topic has none until the group commits again
 /// (`OffsetMetadataManager.onTopicsDeleted`). Under other faults, a coordinator can miss the
 /// deletion. Commits in transactions and those of commands may be unseen.
+///
+/// A commit is seen only when it ends. A member that still has the deleted partition may be in the
+/// middle of one, which the coordinator has stored by name (`KafkaApis.handleOffsetCommitRequest`).
 pub fn check_start(
     state: &ClusterState,
     member: Name,
@@ -48,6 +51,10 @@ pub fn check_start(
 ) -> Option<Wrong> {
     let group = state.settings.clients.get(&member)?.group?;
     let deleted_at = state.groups.deleted_after_last_commit(&group, partition.plain())?;
+    if state.groups.has_other_owner((&group, &member), &partition.plain()) {
+        return None;
+    }
+
     let are_commits_seen = state.settings.members(group).all(|(name, client)| {
         !client.is_command && client.transactional_id.is_none() && !state.has_reached_limit(name)
     });
