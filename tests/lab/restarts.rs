@@ -1,6 +1,8 @@
-//! Producers that restart from a stored position, and brokers that return under another id.
+//! Producers that restart from a stored position, and brokers that return quickly or under
+//! another id.
 
 use faultline_fuzz::second_opinion;
+use faultline_protocol::observe::{BrokerEvent, Observation};
 use faultline_report::JudgedRun;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, render};
@@ -123,5 +125,32 @@ fn impossible_restarts_are_rejected() {
     ] {
         let error = parse("own", "", &text.replace(old, new)).unwrap_err().render(false, 120);
         assert!(error.contains(message), "{error}");
+    }
+}
+
+/// The controller rejects the new process until the old session expires. Kafka retries after each
+/// heartbeat interval, without a growing backoff (KAFKA-19294).
+#[test]
+fn a_restarted_broker_registers_within_one_heartbeat_after_its_old_session() {
+    for seed in 0..sweep(6, 60) {
+        let heartbeat_ms = [500, 1_000, 2_000][seed as usize % 3];
+        let scenario = scenario(&format!(
+            "# A claim.\nduration = '25s'\n[cluster.config]\n'broker.session.timeout.ms' = 9000\n\
+             'broker.heartbeat.interval.ms' = {heartbeat_ms}\n\
+             [[topic]]\nname = 'orders'\nreplication-factor = 3\n\
+             [[workload]]\nkind = 'produce'\ntopic = 'orders'\nacks = 'all'\nrecords = 1\n\
+             [[fault]]\nat = '1s'\ndo = 'crash'\ntarget = 'broker(1)'\nfor = '100ms..5s'\n"
+        ));
+        let outcome = run_one(&scenario, 0, seed, RunOptions::default());
+
+        let is_registration = |what: &TraceKind| {
+            matches!(what, TraceKind::Observed(Observation::Broker(BrokerEvent::Registered { .. })))
+        };
+        let mut events = outcome.trace.iter().filter(|event| event.at > outcome.started_at);
+        let registered = events.find(|event| is_registration(&event.what)).expect("it returns");
+
+        // The old session ends by 10 s, and the request itself needs less than 100 ms.
+        let at_ms = registered.at.since(outcome.started_at).as_millis();
+        assert!(at_ms < 10_100 + heartbeat_ms, "seed {seed}: {at_ms} ms");
     }
 }

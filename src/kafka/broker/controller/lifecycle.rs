@@ -51,7 +51,7 @@ const STARTING_INTERVAL: Duration = Duration::from_millis(10);
 const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
 /// The backoff after NOT_CONTROLLER (`NodeToControllerRequestThread.doWork`).
 const CONTROLLER_BACKOFF: Duration = Duration::from_millis(100);
-/// The first backoff after a failure. It doubles up to the session timeout.
+/// The first backoff after a failure, before KAFKA-19294. It doubles up to the session timeout.
 const RESEND_BACKOFF: Duration = Duration::from_millis(100);
 /// The time limit of a controlled shutdown (`Server.shutdown`).
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -76,6 +76,8 @@ pub(crate) struct BrokerLifecycleManager {
     called_at: Time,
     /// A heartbeat became urgent while a request was in flight, so it follows that request at once.
     is_next_immediate: bool,
+    /// Since KAFKA-19294, a failed request is retried after one heartbeat interval.
+    has_fixed_backoff: bool,
     failed_attempts: u32,
     has_shutdown_response: bool,
     shut_down_by: Option<Time>,
@@ -130,6 +132,7 @@ impl BrokerLifecycleManager {
             send_at: None,
             called_at: Time::ZERO,
             is_next_immediate: false,
+            has_fixed_backoff: config.has_short_heartbeat_timeout,
             failed_attempts: 0,
             has_shutdown_response: false,
             shut_down_by: None,
@@ -258,11 +261,16 @@ impl BrokerLifecycleManager {
     }
 
     fn schedule_after_failure(&mut self, now: Time) {
+        self.is_next_immediate = false;
+        if self.has_fixed_backoff {
+            self.schedule(now, self.heartbeat_interval);
+            return;
+        }
+
         let doubled = RESEND_BACKOFF.saturating_mul(1 << self.failed_attempts.min(16));
         let jitter_permille = self.rng.random_range(980..=1020);
         let backoff = doubled.min(self.session_timeout) * jitter_permille / 1000;
         self.failed_attempts += 1;
-        self.is_next_immediate = false;
         self.schedule(now, backoff);
     }
 
