@@ -154,3 +154,25 @@ fn a_restarted_broker_registers_within_one_heartbeat_after_its_old_session() {
         assert!(at_ms < 10_100 + heartbeat_ms, "seed {seed}: {at_ms} ms");
     }
 }
+
+/// A killed follower stays in the ISR until its session expires, which takes at least 7 s here.
+/// Kafka's new process fetches before it can register, so writes continue as soon as it runs.
+#[test]
+fn writes_do_not_wait_for_the_registration_of_a_restarted_follower() {
+    for seed in 0..sweep(4, 60) {
+        let follower = 2 + seed % 2;
+        let scenario = scenario(&format!(
+            "# A claim.\n[[topic]]\nname = 'orders'\nreplicas = [[1, 2, 3]]\n\
+             [[workload]]\nkind = 'produce'\ntopic = 'orders'\nacks = 'all'\n\
+             records = 150\nrate = 10\n\
+             [[fault]]\nat = '1s..3s'\ndo = 'crash'\ntarget = 'broker({follower})'\n\
+             for = '100ms..2s'\n"
+        ));
+        let outcome = run_one(&scenario, 0, seed, RunOptions::default());
+        assert!(outcome.violations.is_empty(), "seed {seed}: {:?}", outcome.violations);
+
+        // A server needs 2 s to start.
+        let pause_ms = JudgedRun::figures(&scenario, 0, &outcome).figures.pauses.longest_ms;
+        assert!((2_000..4_500).contains(&pause_ms), "seed {seed}: {pause_ms} ms");
+    }
+}

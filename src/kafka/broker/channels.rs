@@ -109,7 +109,9 @@ impl Broker {
             return;
         };
 
-        if progress == Progress::Registered {
+        let is_rejected =
+            progress == Progress::Responded && self.controller.lifecycle.awaits_old_session();
+        if progress == Progress::Registered || is_rejected {
             self.maybe_publish_metadata(net);
         }
         if progress != Progress::None && self.controller.metadata.is_published() {

@@ -255,6 +255,8 @@ impl Broker {
         let has_begun = self.controller.metadata.begin_publishing(&mut self.cx, &mut self.replicas);
         if has_begun {
             self.continue_publishing(net);
+        } else if self.controller.lifecycle.awaits_old_session() {
+            self.controller.metadata.publish_to_followers(&mut self.cx, &mut self.replicas, net);
         }
     }
 

@@ -69,6 +69,8 @@ pub(crate) struct BrokerLifecycleManager {
     applied_offset: Option<i64>,
     state: BrokerState,
     is_registered: bool,
+    /// The controller has rejected a registration, because the previous process had a session.
+    has_met_old_session: bool,
     is_ready_to_unfence: bool,
     is_in_flight: bool,
     send_at: Option<Time>,
@@ -127,6 +129,7 @@ impl BrokerLifecycleManager {
             applied_offset: None,
             state: BrokerState::Starting,
             is_registered: false,
+            has_met_old_session: false,
             is_ready_to_unfence: false,
             is_in_flight: false,
             send_at: None,
@@ -155,6 +158,11 @@ impl BrokerLifecycleManager {
 
     pub fn is_in_controlled_shutdown(&self) -> bool {
         self.state == BrokerState::PendingControlledShutdown
+    }
+
+    /// Whether the broker cannot register until the session of its previous process has expired.
+    pub fn awaits_old_session(&self) -> bool {
+        self.has_met_old_session && !self.is_registered
     }
 
     /// The first image is published, so the broker can serve as soon as the controller unfences it.
@@ -362,6 +370,9 @@ impl BrokerLifecycleManager {
             },
         };
 
+        if error_code == Some(ErrorCode::DuplicateBrokerRegistration.code()) {
+            self.has_met_old_session = true;
+        }
         if error_code == Some(ErrorCode::NotController.code()) {
             self.schedule(cx.now, CONTROLLER_BACKOFF);
         } else {

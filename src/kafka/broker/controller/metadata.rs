@@ -286,6 +286,27 @@ impl MetadataLoader {
         true
     }
 
+    /// Lets the broker follow its leaders before it has registered, as Kafka does
+    /// (`BrokerServer.startup`). After a quick restart it is still in their ISRs, so writes with
+    /// acks=all wait for it.
+    ///
+    /// The changes stay unpublished, because the first complete image needs them too.
+    pub fn publish_to_followers(
+        &self,
+        cx: &mut Context,
+        replicas: &mut ReplicaManager,
+        net: &mut Endpoint,
+    ) {
+        if !self.is_caught_up || self.is_recovering() || replicas.is_closed() {
+            return;
+        }
+
+        if self.unpublished.broker_configs {
+            cx.apply_dynamic_config();
+        }
+        replicas.follow_with_found_logs(cx, &self.unpublished, net);
+    }
+
     /// Publishes partitions until it is time for a pause. Returns the image's changes after the
     /// last partition.
     pub fn publish_partitions(

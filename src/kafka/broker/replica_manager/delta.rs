@@ -68,6 +68,39 @@ impl ReplicaManager {
         }
     }
 
+    /// Applies a delta only to the followers whose logs the broker has found at its start. An image
+    /// without the broker's registration may be outdated, so it must not create or drop a replica.
+    pub fn follow_with_found_logs(
+        &mut self,
+        cx: &Context,
+        changes: &ImageChanges,
+        net: &mut Endpoint,
+    ) {
+        let is_shutting_down = false;
+        for key in self.begin_delta(cx, changes) {
+            if self.may_follow_unregistered(cx, key) {
+                self.publish_partition(cx, key, is_shutting_down);
+            }
+        }
+        self.finish_delta(cx, self.coordinator_topics, net);
+    }
+
+    fn may_follow_unregistered(&self, cx: &Context, key: Key) -> bool {
+        let Some(state) = cx.partition_state(key) else { return false };
+        if state.leader == cx.env.id || !state.replicas.contains(&cx.env.id) {
+            return false;
+        }
+        if self.partitions.contains_key(&key) {
+            return true;
+        }
+
+        let partition = TopicPartition::new(&cx.env.image.topics[&key.topic_id].name, key.index);
+        let namesakes = (partition, DirIndex::MIN)..=(partition, DirIndex::MAX);
+        self.unclaimed.range(namesakes).any(|(_, found)| {
+            found.topic_id == key.topic_id && found.log.latest_epoch() <= state.leader_epoch
+        })
+    }
+
     /// Whether the broker has a replica's log, or knows that its directory has failed.
     pub fn is_here(&self, key: Key) -> bool {
         self.partitions.contains_key(&key) || self.offline.contains(&key)
