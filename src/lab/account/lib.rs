@@ -198,13 +198,18 @@ impl<'a> Rulings<'a> {
 
     /// See [`Judge::missing`].
     fn on_missing(&self, record: &faultline_timeline::records::Record) -> Option<Ruling> {
-        let ruling = self.judge().missing(&self.outcome.timeline, record)?;
+        self.judge().missing(&self.outcome.timeline, record)
+    }
+
+    /// On Apache Kafka, nobody sees which writes a faulty disk has dropped. The record is lost all
+    /// the same, but that need not be a bug.
+    fn as_far_as_seen(&self, ruling: Ruling) -> Ruling {
         let may_miss_an_excuse =
             self.servers == Servers::Kafka && !faultline_judge::sees_all_losses(self.variant);
         if ruling.is_bug() && may_miss_an_excuse {
-            return Some(Ruling::Unknown);
+            return Ruling::Unknown;
         }
-        Some(ruling)
+        ruling
     }
 
     /// Rules on one case of an anomaly. On Apache Kafka a bug becomes [`Ruling::Unknown`], because

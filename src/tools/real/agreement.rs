@@ -462,6 +462,26 @@ mod tests {
         assert_eq!(pause(&[6_199, 9_801, 0]), "differs in `it`");
     }
 
+    /// The defects stand for losses whose cause the judge does not see.
+    #[test]
+    fn a_loss_counts_as_lost_even_if_a_faulty_disk_may_excuse_it() {
+        use faultline_runner::run::{RunOptions, run_one};
+        use faultline_timeline::Figure::{Lost, UnreadableRecords};
+
+        let shipped = include_str!("../../../scenarios/acks/acknowledged-too-early.toml");
+        let lie = "[[fault]]\nat = '1s'\ndo = 'fsync-lie'\ntarget = 'disk(3)'\n";
+        let scenario = faultline_scenario::parse("mine", "", &format!("{shipped}{lie}")).unwrap();
+
+        for variant in 1..scenario.variants.len() {
+            let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::default());
+            let lost = JudgedRun::figures(&scenario, variant, &outcome).figures.shown(Lost);
+            assert!(lost > 0);
+
+            let seen = JudgedRun::on_kafka(&scenario, variant, &outcome, String::new()).figures;
+            assert_eq!([seen.shown(Lost), seen.shown(UnreadableRecords)], [lost, 0]);
+        }
+    }
+
     #[test]
     fn the_seeds_of_one_real_run_do_not_excuse_another() {
         let scenario =

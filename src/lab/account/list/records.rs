@@ -59,7 +59,7 @@ impl List<'_> {
                     .and_then(|value| checks.find(record.partition, value).copied()),
             };
             let entry = Harmed {
-                ruling: Some(ruling),
+                ruling: Some(rulings.as_far_as_seen(ruling)),
                 is_harmful: kind != Harm::Compacted || acked.is_some(),
                 ..Harmed::new(kind, Scope::of_partition(record.partition))
             };
