@@ -1,5 +1,5 @@
-//! Producers that restart from a stored position, and brokers that return quickly or under
-//! another id.
+//! Producers that restart from a stored position, brokers that return quickly or under another id,
+//! and brokers whose controller is replaced.
 
 use faultline_fuzz::second_opinion;
 use faultline_protocol::observe::{BrokerEvent, Observation};
@@ -174,5 +174,23 @@ fn writes_do_not_wait_for_the_registration_of_a_restarted_follower() {
         // A server needs 2 s to start.
         let pause_ms = JudgedRun::figures(&scenario, 0, &outcome).figures.pauses.longest_ms;
         assert!((2_000..4_500).contains(&pause_ms), "seed {seed}: {pause_ms} ms");
+    }
+}
+
+/// The leader asks for a smaller ISR after 2 to 3 s. A crashed controller refuses the connection at
+/// once, but a silent one costs `socket.connection.setup.timeout.ms`, which is 10 s with jitter.
+#[test]
+fn a_broker_stays_with_the_old_controller_until_a_request_fails() {
+    let text = include_str!("../suites/kafka/silent-old-controller.toml");
+    let cases =
+        [("isolate", 9_000..16_000), ("power-loss", 9_000..16_000), ("crash", 1_000..4_000)];
+
+    for (fault, expected_ms) in cases {
+        let scenario = scenario(&text.replace("isolate", fault));
+        for seed in 0..sweep(2, 20) {
+            let outcome = run_one(&scenario, 0, seed, RunOptions::default());
+            let pause_ms = JudgedRun::figures(&scenario, 0, &outcome).figures.pauses.longest_ms;
+            assert!(expected_ms.contains(&pause_ms), "{fault}, seed {seed}: {pause_ms} ms");
+        }
     }
 }

@@ -71,8 +71,8 @@ impl AlterPartitionManager {
         assert!(self.in_flight.is_none(), "one AlterPartition request is in flight at a time");
         self.in_flight =
             Some(self.outstanding.iter().map(|(key, proposal)| (*key, proposal.id)).collect());
-        let ControllerChannel { rpc, active } = &mut self.channel;
-        rpc.send(cx.now, *active, API_VERSION, &request, self.request_timeout, (), net);
+        let to = self.channel.choose_controller();
+        self.channel.rpc.send(cx.now, to, API_VERSION, &request, self.request_timeout, (), net);
     }
 
     /// Queues a proposal. Returns it if an older proposal for the partition is still outstanding.
@@ -96,9 +96,13 @@ impl AlterPartitionManager {
             let Some(sent) = self.in_flight.take() else { continue };
             // Without a response, the request is retried on the next connection, with no time
             // limit.
-            let Ok(reply) = completion.result else { continue };
+            let Ok(reply) = completion.result else {
+                self.channel.forget_controller();
+                continue;
+            };
             let Ok(response) = reply.decode::<AlterPartitionRequest>() else { continue };
             if response.error_code != 0 {
+                self.channel.forget_controller();
                 self.retry_at = Some(now + RETRY_BACKOFF);
                 continue;
             }

@@ -75,8 +75,8 @@ impl AssignmentsManager {
             .with_broker_epoch(cx.env.broker_epoch.0)
             .with_directories(directories.collect());
 
-        let ControllerChannel { rpc, active } = &mut self.channel;
-        rpc.send(cx.now, *active, API_VERSION, &request, self.request_timeout, (), net);
+        let to = self.channel.choose_controller();
+        self.channel.rpc.send(cx.now, to, API_VERSION, &request, self.request_timeout, (), net);
     }
 
     /// Retries a failed request. The error of a single partition needs no retry, because new
@@ -91,6 +91,7 @@ impl AssignmentsManager {
                 for (key, directory) in sent {
                     self.pending.entry(key).or_insert(directory);
                 }
+                self.channel.forget_controller();
                 self.retry_at = Some(now + RETRY_BACKOFF);
             }
         }

@@ -120,7 +120,10 @@ impl ForwardingManager {
             match result {
                 Ok(reply) => self.on_response(cx, call, &reply, net),
                 // Kafka also retries, although the controller may have processed the request.
-                Err(_) => self.retry(cx, call, net),
+                Err(_) => {
+                    self.channel.forget_controller();
+                    self.retry(cx, call, net);
+                }
             }
         }
 
@@ -140,8 +143,11 @@ impl ForwardingManager {
         net: &mut Endpoint,
     ) {
         if let Origin::ProducerIds(_) = call.origin {
-            self.producer_ids
-                .on_block(cx.now, reply.decode::<AllocateProducerIdsRequest>().ok().as_ref());
+            let response = reply.decode::<AllocateProducerIdsRequest>().ok();
+            if response.as_ref().is_none_or(|response| response.error_code != 0) {
+                self.channel.forget_controller();
+            }
+            self.producer_ids.on_block(cx.now, response.as_ref());
         } else if let Some(response) =
             reply.decode::<EnvelopeRequest>().ok().and_then(|r| r.response_data)
         {
@@ -149,6 +155,7 @@ impl ForwardingManager {
         } else {
             // The error is NOT_CONTROLLER. Kafka then disconnects, so the retry waits as long as a
             // reconnect.
+            self.channel.forget_controller();
             self.held.push(call);
             self.held_until.get_or_insert(cx.now + super::RECONNECT_BACKOFF);
         }
@@ -221,7 +228,7 @@ impl ForwardingManager {
     }
 
     fn send(&mut self, now: Time, call: ForwardedRequest, net: &mut Endpoint) {
-        let controller = self.channel.active;
+        let controller = self.channel.choose_controller();
         let timeout = self.request_timeout.min(call.deadline.since(now));
         let frame = match &call.origin {
             Origin::Client { incoming, .. } => &incoming.frame.frame,

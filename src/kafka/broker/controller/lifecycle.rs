@@ -248,6 +248,9 @@ impl BrokerLifecycleManager {
         self.take_failed_dirs(cx, replicas);
         let Some(completion) = completions.pop() else { return Some(Progress::None) };
         self.is_in_flight = false;
+        if completion.result.is_err() {
+            self.channel.forget_controller();
+        }
 
         match completion.result {
             Ok(reply) => return Some(self.on_response(cx, replicas, completion.tag, &reply, net)),
@@ -300,13 +303,13 @@ impl BrokerLifecycleManager {
                 dir.is_sent = true;
             }
             let call = LifecycleRequest::Heartbeat;
-            let ControllerChannel { rpc, active } = &mut self.channel;
-            rpc.send(cx.now, *active, HEARTBEAT_VERSION, &request, timeout, call, net);
+            let to = self.channel.choose_controller();
+            self.channel.rpc.send(cx.now, to, HEARTBEAT_VERSION, &request, timeout, call, net);
         } else {
             let request = self.registration(&cx.options);
             let call = LifecycleRequest::Registration;
-            let ControllerChannel { rpc, active } = &mut self.channel;
-            rpc.send(cx.now, *active, REGISTRATION_VERSION, &request, timeout, call, net);
+            let to = self.channel.choose_controller();
+            self.channel.rpc.send(cx.now, to, REGISTRATION_VERSION, &request, timeout, call, net);
         }
     }
 
@@ -374,6 +377,7 @@ impl BrokerLifecycleManager {
             self.has_met_old_session = true;
         }
         if error_code == Some(ErrorCode::NotController.code()) {
+            self.channel.forget_controller();
             self.schedule(cx.now, CONTROLLER_BACKOFF);
         } else {
             self.schedule_after_failure(cx.now);

@@ -47,7 +47,7 @@ pub(crate) struct MetadataLoader {
     controllers: Vec<(BrokerId, PeerId)>,
     /// The indexes of the controller to fetch from, and of the one last known to be active.
     asked: usize,
-    active: usize,
+    active: Option<usize>,
     is_in_flight: bool,
     /// The snapshot being fetched, because the controller's log no longer has the missing records.
     download: Option<Download>,
@@ -114,7 +114,7 @@ impl MetadataLoader {
                 .map(|(id, address)| (*id, rpc.peer(address)))
                 .collect(),
             asked: 0,
-            active: 0,
+            active: None,
             rpc,
             is_in_flight: false,
             download: None,
@@ -246,11 +246,11 @@ impl MetadataLoader {
     /// After a successful fetch, returns the index of the controller that served it, if that
     /// controller is a new one.
     pub fn take_new_controller(&mut self) -> Option<usize> {
-        if self.active == self.asked {
+        if self.active == Some(self.asked) {
             return None;
         }
-        self.active = self.asked;
-        Some(self.active)
+        self.active = Some(self.asked);
+        self.active
     }
 
     /// Starts to publish the changes of the image. Returns false if they have to wait.

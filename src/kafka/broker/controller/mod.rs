@@ -44,10 +44,15 @@ impl HasDeadline for ControllerChannels {
 }
 
 /// A connection to the active controller (`NodeToControllerChannelManager`).
+///
+/// It stays with one controller until a request fails there (`NodeToControllerRequestThread`). So
+/// the first request after a failover can wait for a timeout, although the successor is known.
 pub(crate) struct ControllerChannel<T> {
     rpc: RpcClient<T>,
     /// The controller that last served the metadata log.
     active: PeerId,
+    /// The controller that gets the requests. It is `None` at the start, and after a failure.
+    chosen: Option<PeerId>,
 }
 
 impl<T> ControllerChannel<T> {
@@ -56,10 +61,21 @@ impl<T> ControllerChannel<T> {
         let mut rpc =
             RpcClient::new(rpc_config(&cx.options, name, RECONNECT_BACKOFF), cx.world.rng(name));
         let (_, first_address) = &cx.options.controllers[0];
-        ControllerChannel { active: rpc.peer(first_address), rpc }
+        ControllerChannel { active: rpc.peer(first_address), chosen: None, rpc }
     }
 
     pub fn follow(&mut self, address: &HostPort) {
         self.active = self.rpc.peer(address);
+        self.choose_controller();
+    }
+
+    /// Returns the controller for the next request, and stays with it.
+    fn choose_controller(&mut self) -> PeerId {
+        *self.chosen.get_or_insert(self.active)
+    }
+
+    /// A request has failed, so the next one goes to the controller that is active by then.
+    fn forget_controller(&mut self) {
+        self.chosen = None;
     }
 }
