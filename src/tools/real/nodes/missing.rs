@@ -25,7 +25,18 @@ pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Opti
         .or_else(by_client)
         .or_else(|| missing_in_cluster(point))
         .or_else(|| missing_defects(software, scenario, point))
+        .or_else(|| missing_in_page_cache(scenario, point))
         .or_else(|| missing_for_budget(scenario, variant))
+}
+
+/// Checks whether the variant is about a truncation that a power loss undoes. Kafka has that
+/// defect, but cannot show it here, because the truncated bytes of real files are not kept.
+fn missing_in_page_cache(scenario: &Scenario, variant: &Variant) -> Option<String> {
+    let has_defect = |of: &Variant| of.cluster.defects.contains(Defect::TruncationNoFsync);
+    if has_defect(variant) && !scenario.variants.iter().all(has_defect) {
+        return Some("a simulated disk, on which a power loss undoes a truncation".to_owned());
+    }
+    None
 }
 
 /// Checks whether the variant needs its budget of faults. On Kafka no fault waits for `[tolerate]`,
@@ -130,6 +141,14 @@ fn missing_defects(software: &Software, scenario: &Scenario, variant: &Variant) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_truncation_that_must_be_undone_is_not_played() {
+        let text = include_str!("../../../../scenarios/replication/truncation-not-synced.toml");
+        let scenario = faultline_scenario::parse("truncation-not-synced", "", text).unwrap();
+        assert!(missing_in_page_cache(&scenario, &scenario.variants[0]).is_none());
+        assert!(missing_in_page_cache(&scenario, &scenario.variants[1]).is_some());
+    }
 
     #[test]
     fn combined_roles_are_not_played_as_separate_processes() {
