@@ -214,6 +214,9 @@ impl ClusterState {
         if let Some((loss, offsets)) = loss {
             let reused_from = if lacks.is_some() { offsets.start } else { end };
             let reused = reused_from..end.min(offsets.end);
+            if self.is_real {
+                self.note_lost_markers(index, reused.clone(), loss);
+            }
             self.ledger.follow(self.now, Order, Subject::Offsets(id), loss).over(reused);
             self.ledger.follow(self.now, Durability, Subject::Records(id), loss).over(offsets);
             if lacks.is_some()

@@ -97,6 +97,23 @@ impl ClusterState {
         logs.find_map(|log| self.suspension(Order, Subject::Offsets(log.id)).since(since).find())
     }
 
+    /// Files the transactions that are open again, because a new leader has their batches but has
+    /// `lost` their markers. On Apache Kafka this takes the place of an [`Exposure`], which needs
+    /// the events of a coordinator.
+    pub(crate) fn note_lost_markers(&mut self, index: usize, lost: Range<Offset>, loss: Allowance) {
+        let partition = &self.partitions[index];
+        let markers = partition.markers.iter().filter(|(marker, _)| lost.contains(marker));
+
+        for (&marker, &producer) in markers {
+            let kept = previous_marker(partition, producer, marker)..lost.start;
+            let mut batches = partition.producers.committed_by(producer);
+            if batches.any(|batch| kept.contains(&batch.offset)) {
+                let subject = Subject::Transactions(partition.id, producer);
+                self.ledger.follow(self.now, Progress, subject, loss).lasting();
+            }
+        }
+    }
+
     /// Notes that a follower has received nothing for the offsets in `gap`. That matters here:
     ///
     /// 1. The follower copies a batch of a transaction, and falls behind.

@@ -254,7 +254,11 @@ impl ClusterState {
     pub(crate) fn producer_ids(&self) -> impl Iterator<Item = i64> {
         let current =
             self.transactions.all.values().map(|transaction| transaction.producer_id.unwrap_or(-1));
-        current.chain(self.transactions.legacy.producer_ids())
+
+        // The coordinators of Apache Kafka report nothing, so only markers name its producers.
+        let marked = self.transactions.markers.keys().filter(|_| self.is_real);
+        let marked = marked.map(|(_, producer_id)| *producer_id);
+        current.chain(self.transactions.legacy.producer_ids()).chain(marked)
     }
 
     /// Notes that an application begins, commits or aborts a transaction.
