@@ -23,7 +23,11 @@ pub fn check(
 ) -> Option<Breach> {
     let retention =
         Duration::from_mins(state.settings.brokers.groups.offsets_retention_minutes.into());
-    if let Some(committed_at) = rewind.expired_commit {
+
+    // The coordinators of Apache Kafka do not report an expiry.
+    if let Some(committed_at) = rewind.abandoned_commit
+        && (rewind.has_expired || state.is_real)
+    {
         let now = state.now.at;
         let age = now.since(committed_at) + state.clocks.spread(committed_at, now);
         if age >= retention {
