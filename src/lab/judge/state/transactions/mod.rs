@@ -256,8 +256,10 @@ impl ClusterState {
             self.transactions.all.values().map(|transaction| transaction.producer_id.unwrap_or(-1));
 
         // The coordinators of Apache Kafka report nothing, so only markers name its producers.
-        let marked = self.transactions.markers.keys().filter(|_| self.is_real);
-        let marked = marked.map(|(_, producer_id)| *producer_id);
+        let mut marked = Vec::new();
+        if self.is_real {
+            marked.extend(self.transactions.markers.keys().map(|(_, producer_id)| *producer_id));
+        }
         current.chain(self.transactions.legacy.producer_ids()).chain(marked)
     }
 
