@@ -106,11 +106,12 @@ fn the_committed_pages_are_those_of_today() {
     assert!(bytes <= BYTES_MAX, "the pages have {bytes} bytes");
 }
 
-/// The model cannot play the first finding, and lacks the second. The harm of the others is in no
+/// The model cannot play the first finding, and lacks the next two. The harm of the others is in no
 /// story of a record.
-const WITHOUT_DIAGRAM: [&str; 4] = [
+const WITHOUT_DIAGRAM: [&str; 5] = [
     "last-two-voters",
     "upgrade-in-first-rebalance",
+    "tied-assignor-vote",
     "deleted-records-return",
     "way-back-never-ends",
 ];
