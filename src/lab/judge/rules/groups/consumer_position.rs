@@ -5,6 +5,7 @@
 use faultline_protocol::detail::PositionStep;
 use serde::Serialize;
 
+use crate::Mark;
 use crate::rules::prelude::*;
 
 pub const RULE: Definition = Definition::new(
@@ -51,18 +52,20 @@ pub fn check_start(
 ) -> Option<Wrong> {
     let group = state.settings.clients.get(&member)?.group?;
     let deleted_at = state.groups.deleted_after_last_commit(&group, partition.plain())?;
-    if state.groups.has_other_owner((&group, &member), &partition.plain()) {
-        return None;
-    }
 
     let are_commits_seen = state.settings.members(group).all(|(name, client)| {
         !client.is_command && client.transactional_id.is_none() && !state.has_reached_limit(name)
     });
     let is_due = state.now.at.since(deleted_at) > DELETION_TAKES;
-    if are_commits_seen && is_due && state.has_only_changed_topics() {
-        return Some(Wrong::OffsetOfDeletedTopic(offset));
+    if !are_commits_seen || !is_due || !state.has_only_changed_topics() {
+        return None;
     }
-    None
+
+    if state.groups.has_other_owner((&group, &member), &partition.plain()) {
+        Mark::StartBesideOwnerOfDeletedTopic.hit();
+        return None;
+    }
+    Some(Wrong::OffsetOfDeletedTopic(offset))
 }
 
 /// The leader epoch of the record before a position, and that of the leader whose log is known to
