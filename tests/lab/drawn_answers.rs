@@ -756,3 +756,25 @@ fn more_deliveries_are_a_fix_only_for_a_short_failure() {
         played.assert(played.offers(RemedyKind::Fix, "count.limit=10") == (seconds == 1));
     }
 }
+
+/// The member waits in its commit until the old session of the broker has expired.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_longer_poll_interval_is_offered_if_a_commit_outlasts_a_short_crash() {
+    for mut case in cases(2, 10) {
+        let at = case.draw(2..6);
+        let interval_ms = case.draw(7_000..7_500);
+
+        case.topic("t", 1);
+        case.producer("t", 8).with("rate = 1");
+        case.text = case.text.replace("acks = 'all'", "acks = '0'");
+        case.member("t").with("commit = 'after'").processing_ms(800);
+        case.setting("max.poll.records", 1).setting("max.poll.interval.ms", interval_ms);
+        case.fault("crash", "broker(1)", at..at + 1);
+        case.expect("*", "reprocessed = 0");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(Mode::EvictedWhileProcessing));
+        played.assert(played.offers(RemedyKind::Fix, "max.poll.interval.ms"));
+    }
+}

@@ -385,7 +385,7 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             )
         })]),
         LongerMaxPollInterval => Rows(vec![row(Consumer, "max.poll.interval.ms", |it| {
-            above(it.poll_time()?.max(it.outage()), it.consumer()?.max_poll_interval)
+            above(it.time_between_polls()?, it.consumer()?.max_poll_interval)
         })]),
         LongerSessionTimeout => Rows(vec![
             row(Consumer, "session.timeout.ms", |it| {

@@ -11,6 +11,7 @@ use faultline_scenario::{
     Action, AdminAction, DiskAction, FailoverOffsets, Membership, OnError, ProcessAction,
     ProduceLoad, Role, Topic, Variant, Workload,
 };
+use faultline_statement::Mode;
 use faultline_trace::outcome::DiskUse;
 use faultline_verdict::{Figure, JudgedRun};
 use faultline_world::sim::DiskFault;
@@ -168,6 +169,20 @@ impl<'a> Seen<'a> {
         let retries =
             if errors.on_error == OnError::Retry { errors.attempts.unwrap_or(2) - 1 } else { 0 };
         Some(self.processing().unwrap_or_default() * records as u32 + errors.backoff * retries)
+    }
+
+    /// The longest time that the member is known to need between two polls.
+    pub(crate) fn time_between_polls(&self) -> Option<Duration> {
+        let estimate = self.poll_time()?.max(self.outage());
+        let limit = self.consumer()?.max_poll_interval;
+
+        // An eviction shows that the limit was reached, whatever the estimate says. For example,
+        // a commit waits for a new coordinator long after a short crash.
+        let mut modes = self.run.modes.iter();
+        if limit < self.length() && modes.any(|it| it.mode == Some(Mode::EvictedWhileProcessing)) {
+            return Some(estimate.max(limit));
+        }
+        Some(estimate)
     }
 
     /// A time in milliseconds that is safely shorter than that after which the network forgets a
