@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::observe::{
-    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent,
-    ResponseEvent,
+    BatchInfo, BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent,
+    ReplicaEvent, ResponseEvent,
 };
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_trace::Replica;
@@ -144,11 +144,12 @@ impl Audit {
         let truth = self.truth.logs.entry(key).or_default();
         let inferred = self.inferred.logs.entry(key).or_default();
 
-        // A higher log start offset may show later.
-        let kept = inferred.batches.iter().filter(|batch| batch.last_offset >= truth.log_start());
+        // A higher log start offset may show later. Both sides can hold deleted batches below it,
+        // because a broker loads whole segments.
+        let is_kept = |batch: &&BatchInfo| batch.last_offset >= truth.log_start();
         let is_same = inferred.log_end() == truth.log_end()
             && inferred.log_start() <= truth.log_start()
-            && kept.eq(&truth.batches);
+            && inferred.batches.iter().filter(is_kept).eq(truth.batches.iter().filter(is_kept));
         if !is_same {
             let text = format!("{} instead of {}", extent(inferred), extent(truth));
             self.note_mistake(now, "log", format!("{machine} {partition} has {text}"));
