@@ -68,6 +68,7 @@ impl Diagram<'_> {
     }
 
     /// The diagram in both layouts, of which a page shows one.
+    #[cfg(not(target_family = "wasm"))]
     pub(crate) fn html(&self, language: Language) -> String {
         let wide = self.sequence.svg(&self.harm(language), language, Screen::Wide);
         let phone = self.svg(language);
