@@ -109,7 +109,7 @@ const SIMULATOR: &[Suite] = &[
             // The skipped tests have long suites of their own.
             "FAULTLINE_LONG=1 cargo test --release --quiet --no-fail-fast --test lab --test cli -- \
              --include-ignored --skip experiments:: --skip explore:: --skip explanations:: \
-             --skip harmless_faults:: --skip determinism::",
+             --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip drawn_answers::",
             "FAULTLINE_LONG=1 cargo test --release --quiet --test tools assess::generated::",
         ],
     },
