@@ -197,11 +197,16 @@ impl Judge<'_> {
             return Some(Setting::OffsetsOutsideTransaction.into());
         }
 
-        state.groups.subscribed(&group).find_map(|input| {
-            // Two owners are both members, so the coordinator fences neither (KIP-447).
-            let owned_twice = suspension(Subject::Assignment(input, group));
-            owned_twice.or_else(|| self.read_twice(group, input, value, &period))
-        })
+        // A reason that concerns this very record comes before one that concerns any partition.
+        for input in state.groups.subscribed(&group) {
+            if let Some(reason) = self.read_twice(group, input, value, &period) {
+                return Some(reason);
+            }
+        }
+
+        // Two owners are both members, so the coordinator fences neither (KIP-447).
+        let mut inputs = state.groups.subscribed(&group);
+        inputs.find_map(|input| suspension(Subject::Assignment(input, group)))
     }
 
     /// Why a group may read a value twice in one partition. Either a member's position was moved
