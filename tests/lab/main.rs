@@ -3,6 +3,7 @@
 
 mod budget;
 mod calm;
+mod calm_conversions;
 mod calm_twins;
 mod chinese;
 mod cost;

@@ -5,6 +5,7 @@
 //! has settled belongs to the same step. If the file is not calm, [`steps`] says why, and the
 //! reference model does not check its run.
 
+mod conversions;
 mod settings;
 
 use std::fmt;
@@ -116,6 +117,9 @@ fn divide(variant: &Variant) -> Result<Vec<Step>, NotCalm> {
         };
         parts.push(part);
     }
+
+    let waits = conversions::waits(variant, &parts);
+    parts.extend(waits);
     parts.sort_by_key(|part| part.begins);
 
     let mut steps: Vec<Step> = Vec::new();
@@ -213,8 +217,7 @@ fn of_client(workload: &Workload, variant: &Variant) -> Vec<Step> {
 
     let Some(ending) = member.ending else { return steps };
     // A static member does not leave its group when it closes.
-    let is_static = workload.consumer_config().is_some_and(|own| own.group_instance_id.is_some());
-    let leaving = if is_static { RECOVERY } else { ORDERLY };
+    let leaving = if is_static(workload) { RECOVERY } else { ORDERLY };
     steps.push(match ending.kind {
         EndingKind::Stop => step(membership(), ending.at, leaving, "stops"),
         EndingKind::Crash | EndingKind::Fail => {
@@ -225,6 +228,10 @@ fn of_client(workload: &Workload, variant: &Variant) -> Vec<Step> {
         steps.push(step(membership(), ending.at + after, ORDERLY, "returns"));
     }
     steps
+}
+
+fn is_static(client: &Workload) -> bool {
+    client.consumer_config().is_some_and(|config| config.group_instance_id.is_some())
 }
 
 /// Returns `None` for a fault that no calm run has.

@@ -155,7 +155,7 @@ pub fn required_of_client(workload: &Workload, variant: &Variant) -> Required {
     required
 }
 
-fn protocol_of(workload: &Workload) -> Option<GroupProtocol> {
+pub(super) fn protocol_of(workload: &Workload) -> Option<GroupProtocol> {
     let Role::GroupMember { config, .. } = &workload.role else { return None };
     Some(config.group_protocol)
 }
