@@ -400,6 +400,43 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
     }
 }
 
+#[test]
+fn a_few_failed_commits_have_their_own_why() {
+    let modes = [Mode::EvictedWhileProcessing, Mode::RequestRejected, Mode::SessionExpired];
+    for mut case in cases(6, 60) {
+        let mode = case.alternate(&modes);
+        let seconds = case.draw(8..12);
+
+        case.topic("t", 1);
+        case.producer("t", 10).with("rate = 1");
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        if mode == Mode::RequestRejected {
+            case.fault("reject-client", MEMBER, 5..seconds);
+            case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+        } else if mode == Mode::SessionExpired {
+            case.setting("session.timeout.ms", 6_000);
+            case.fault("pause", MEMBER, 5..5 + seconds);
+        } else {
+            // Only the poll that returns this burst takes too long.
+            case.setting("max.poll.interval.ms", 5_000).with("end = 'crash'\nend-at = '26s'");
+            case.producer("t", seconds).start(12);
+        }
+
+        // The commit of another group is delayed for much longer, but it does not fail.
+        if case.alternate(&[false, true]) {
+            case.topic("u", 1);
+            case.producer("u", 10).with("rate = 1");
+            case.member("u").with("commit = 'after'").processing_ms(900);
+            case.fault("isolate", "client(consumer-2)", 5..30);
+        }
+        case.expect("*", "failed-commits = 0");
+
+        let played = play(&case.text);
+        played.assert(played.run.measured("failed-commits") > Some(0));
+        played.assert(played.why() == Some(mode));
+    }
+}
+
 /// The coordinator expires the unused transactional id of a member. That member then dies at its
 /// next record, and only afterwards does its group wait for it.
 fn crash_loop(mut case: Case) -> Played {

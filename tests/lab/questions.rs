@@ -395,3 +395,9 @@ fn a_further_seed_that_does_not_finish_is_named() {
     assert!(printed.contains("did not finish on 1 further seed."), "{printed}");
     assert!(printed.contains("--seed 7"), "{printed}");
 }
+
+#[test]
+fn commits_that_fail_after_an_eviction_have_it_as_their_why() {
+    let text = include_str!("../fixtures/answers/commits-fail-after-eviction.toml");
+    assert_answer(&run(text, 0), "failed-commits", "evicted-while-processing");
+}

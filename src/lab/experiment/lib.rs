@@ -256,6 +256,7 @@ fn gauges(report: &JudgedRun) -> Vec<Gauge> {
             {
                 Some(Mode::Rebalance)
             }
+            Harm::Beyond(_) if let Some(story) = &occurrence.story => story.mode,
             // A bare figure has no mode, but it may follow from another harm of the run.
             Harm::Beyond(_) => report.answered().find_map(|it| it.mode),
             _ => occurrence.story.as_ref().and_then(|it| it.with),

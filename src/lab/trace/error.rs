@@ -4,8 +4,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::LazyLock;
 
-pub use faultline_client::ClientError;
-use faultline_client::CommitError;
+pub use faultline_client::{ClientError, CommitError};
 use faultline_protocol::{ErrorCode, ErrorName};
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;

@@ -28,7 +28,7 @@ mod replica;
 mod text;
 
 pub use command::{Checked, CommandEvent, ProgramResult, Unjudged};
-pub use error::{ClientError, OperationError};
+pub use error::{ClientError, CommitError, OperationError};
 pub use events::{DIGESTED_EVENTS, Trace};
 pub use faultline_protocol::machine_of;
 use faultline_protocol::observe::{

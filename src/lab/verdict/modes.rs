@@ -57,8 +57,12 @@ pub(crate) fn of(
     conclusion: &Conclusion,
     has_stories: bool,
 ) -> Vec<Occurrence> {
-    if let Harm::Beyond(_) = harm.kind {
-        return vec![Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) }];
+    if let Harm::Beyond(bound) = harm.kind {
+        let mut whole = Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) };
+        if has_stories && bound.figure == Figure::FailedCommits {
+            whole.story = run.tell_failed_commits();
+        }
+        return vec![whole];
     }
 
     let mut parts = diagnose_all(run, &run.account.counted(harm.kind));
@@ -181,9 +185,11 @@ impl JudgedRun {
             return self.stories.first();
         }
 
-        // A bare figure has no story, but experiments may have traced it to a mode that has one.
+        // If a bare figure has no story, experiments may have traced it to a mode that has one.
         let first = self.first_occurrence()?;
-        if let Harm::Beyond(bound) = first.harm {
+        if let Harm::Beyond(bound) = first.harm
+            && first.story.is_none()
+        {
             if bound.figure == Figure::Rebalancing
                 && let Some(wait) = self.wait_for_rebalance()
             {

@@ -1,5 +1,6 @@
 //! The modes of records that a group skipped, processed again or out of order, or kept waiting.
 
+mod commits;
 mod waits;
 mod work;
 
