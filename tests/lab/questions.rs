@@ -4,9 +4,10 @@
 use std::sync::Mutex;
 
 use faultline_experiment::{Budget, find_causes, investigate};
+use faultline_explain::{Wanted, explain};
 use faultline_report::{
     Check, Detail, Figure, Harm, JudgedRun, Language, Look, Obstacle, Report, Verdict, answer,
-    ask_for_difference, headline, human,
+    ask_for_difference, headline, human, stories,
 };
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
@@ -400,4 +401,32 @@ fn a_further_seed_that_does_not_finish_is_named() {
 fn commits_that_fail_after_an_eviction_have_it_as_their_why() {
     let text = include_str!("../fixtures/answers/commits-fail-after-eviction.toml");
     assert_answer(&run(text, 0), "failed-commits", "evicted-while-processing");
+}
+
+#[test]
+fn an_explained_outage_is_not_told_again_as_unexplained() {
+    let text = include_str!("../fixtures/answers/outage-told-twice.toml");
+    for (follower, acked) in [(2, 50), (3, 10), (2, 25), (3, 40)] {
+        let text = text.replace("broker(2)", &format!("broker({follower})"));
+        let scenario = read(&text.replace(">= 50", &format!(">= {acked}")));
+        let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+        let judged = JudgedRun::of(&scenario, 0, &outcome);
+        let outages = |wanted: Wanted| {
+            let mut told = explain(&scenario.variants[0], &outcome, &wanted).unwrap();
+            told.retain(|story| story.is(Harm::WriteOutage));
+            told
+        };
+
+        let first = outages(Wanted::First);
+        assert!(!first.is_empty() && first.iter().all(|story| story.mode.is_some()), "{first:?}");
+
+        let all = outages(Wanted::All);
+        assert!(all.iter().any(|story| story.mode.is_none()), "the outage has no rest: {all:?}");
+        for story in all {
+            let share = story.share.expect("it is about a part of the outage");
+            assert_eq!(share.part_ms, judged.amount_in(Harm::WriteOutage, story.mode));
+            assert_eq!(share.whole_ms, judged.figures.total(Harm::WriteOutage).amount);
+            assert!(stories(&[story], Look::plain(200)).contains("This applies to"));
+        }
+    }
 }

@@ -88,6 +88,13 @@ impl SameFate {
     }
 }
 
+/// The part of a wait that has one failure mode, or that has none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+pub struct WaitShare {
+    pub part_ms: u64,
+    pub whole_ms: u64,
+}
+
 /// The story of one record, one wait, one transaction or one broken rule.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Explanation {
@@ -132,6 +139,10 @@ pub struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ruling: Option<Ruling>,
     pub same_fate: SameFate,
+    /// The share of its mode in a wait that has several. Only [`explain`] fills it in, because an
+    /// answer states the shares in its own lines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub share: Option<WaitShare>,
 }
 
 impl Explanation {

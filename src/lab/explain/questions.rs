@@ -2,11 +2,12 @@
 //! transaction.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_account::{Account, Harmed, HarmedRecord, Servers, Symptom, View};
 use faultline_judge::{Ruling, RunOutcome, Setting};
 use faultline_scenario::{Side, Variant};
+use faultline_statement::Mode;
 use faultline_timeline::records::Fate;
 use faultline_trace::TraceKind;
 use faultline_world::name::Name;
@@ -15,7 +16,9 @@ use itertools::Itertools as _;
 use crate::diagnose::diagnose_record;
 use crate::run::ALL;
 use crate::story::Story;
-use crate::{Diagnosis, Explanation, Harm, Run, SameFate, diagnose_all, events_of_stories};
+use crate::{
+    Diagnosis, Explanation, Harm, Run, SameFate, WaitShare, diagnose_all, events_of_stories,
+};
 
 /// The explanations that are wanted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,17 +68,24 @@ pub fn explain(
     }
 }
 
-/// Keeps the first explanation of each kind and mode in each partition.
+/// Keeps the first explanation of each kind and mode in each partition. It leaves out the small
+/// rest of a wait that is otherwise explained.
 pub fn first_of_each(explanations: Vec<Explanation>) -> Vec<Explanation> {
     let mut known = BTreeSet::new();
     let mut firsts = Vec::new();
     for story in explanations {
         let is_new = known.insert((story.kind, story.mode, story.cluster, story.partition.clone()));
-        if is_new {
+        if is_new && !is_small_rest(&story) {
             firsts.push(story);
         }
     }
     firsts
+}
+
+/// Whether a story has no mode, and stands for less than a tenth of a wait. Many waits have such a
+/// rest, because their first moments look like the routine of a cluster.
+fn is_small_rest(story: &Explanation) -> bool {
+    story.mode.is_none() && story.share.is_some_and(|share| share.part_ms * 10 < share.whole_ms)
 }
 
 /// The kinds of the records that the final read did not return, although they were written.
@@ -128,6 +138,27 @@ impl Run<'_> {
         diagnose_all(self, entries).into_iter().filter_map(Diagnosis::tell).collect()
     }
 
+    /// Tells one wait. Each story names a whole period, so it also gets the share of its mode.
+    fn tell_shares(&self, entries: &[&Harmed]) -> Vec<Explanation> {
+        let parts = diagnose_all(self, entries);
+        let mut by_mode: BTreeMap<Option<Mode>, u64> = BTreeMap::new();
+        for part in &parts {
+            *by_mode.entry(part.mode).or_default() += part.amount;
+        }
+        let whole_ms: u64 = by_mode.values().sum();
+
+        let mut stories = Vec::new();
+        for part in parts {
+            let part_ms = by_mode[&part.mode];
+            let Some(mut story) = part.tell() else { continue };
+            if part_ms < whole_ms {
+                story.share = Some(WaitShare { part_ms, whole_ms });
+            }
+            stories.push(story);
+        }
+        stories
+    }
+
     fn all_stories(&self) -> Vec<Explanation> {
         let mut all = self.stories_of_target();
         all.extend(self.stories_of_missing());
@@ -149,7 +180,13 @@ impl Run<'_> {
                 Harm::Rule(..) | Harm::Duplicated => {}
                 _ if MISSING.contains(&kind) => {}
                 // Failed commits get a story even if they ended too soon to be harmful.
-                Harm::CommitOutage => all.extend(self.tell_entries(|entry| entry.kind == kind)),
+                Harm::CommitOutage => {
+                    let entries = self.account.entries.iter().filter(|entry| entry.kind == kind);
+                    all.extend(self.tell_shares(&entries.collect_vec()));
+                }
+                _ if kind.is_time() => {
+                    all.extend(self.tell_shares(&self.account.counted_in(View::SOURCE, kind)));
+                }
                 _ => all.extend(self.tell_all(&self.account.counted_in(View::SOURCE, kind))),
             }
         }

@@ -265,10 +265,18 @@ impl<'a> Worded<'a> {
         ))
     }
 
+    /// `This applies to 8.503 s of the 8.698 s of waiting.`
+    fn share(self) -> Option<String> {
+        let share = self.story.share?;
+        let fields = json!({ "amount": share.part_ms, "whole": share.whole_ms });
+        Some(self.language.say("share-of-wait", fields))
+    }
+
     /// The lines that follow the events.
     fn ending(self, has_why: bool) -> impl Iterator<Item = String> {
         [
             if has_why { self.why() } else { None },
+            self.share(),
             self.timeless(&[Role::Step, Role::Note]),
             self.same_fate(),
             left_out([self.story], self.language),
