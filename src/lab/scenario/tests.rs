@@ -284,6 +284,19 @@ fn acks_all_has_the_same_effect_on_a_file_and_on_its_saved_copy() {
 }
 
 #[test]
+fn another_request_timeout_has_the_same_effect_on_a_file_and_on_its_saved_copy() {
+    let settings = ["", ", 'linger.ms' = 70", ", 'delivery.timeout.ms' = 900000"];
+    for (setting, timeout) in itertools::iproduct!(settings, ["60000", "200000", "400000"]) {
+        let config = format!("config = {{ 'request.timeout.ms' = 345000{setting} }}");
+        let own = format!("{TOPIC}{PRODUCE}acks = 'all'\n{config}\n");
+        let saved = render(&read(&[&own]), &[]);
+
+        let fixed = |text: &str| read(&[&text.replace("345000", timeout)]).variants.remove(0);
+        assert_eq!(fixed(&saved).workloads, fixed(&own).workloads, "{own}");
+    }
+}
+
+#[test]
 fn the_reader_has_the_defaults_of_the_catalogue() {
     let member = "[[workload]]\nkind = \"consume\"\ntopic = \"orders\"\ngroup = \"billing\"\n";
     let text = render(&read(&[TOPIC, PRODUCE, "acks = \"all\"\n", member]), &[]);

@@ -26,6 +26,9 @@ pub struct Workload {
     /// The file does not set `enable.idempotence`, and another setting has switched it off. So a
     /// change of that setting, such as acks=all, switches it on again.
     pub has_yielded_idempotence: bool,
+    /// The file does not set `delivery.timeout.ms`, and the client has raised it to `linger.ms` +
+    /// `request.timeout.ms`. So it follows a change of these.
+    pub has_raised_delivery_timeout: bool,
 }
 
 /// What runs on the machine of a workload.
@@ -51,7 +54,14 @@ pub enum Role {
 
 impl Workload {
     pub fn new(name: String, start: Duration, role: Role) -> Workload {
-        Workload { name, start, role, is_placeholder: false, has_yielded_idempotence: false }
+        Workload {
+            name,
+            start,
+            role,
+            is_placeholder: false,
+            has_yielded_idempotence: false,
+            has_raised_delivery_timeout: false,
+        }
     }
 
     pub fn name(&self) -> &String {

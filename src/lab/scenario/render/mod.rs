@@ -167,6 +167,9 @@ fn client(scenario: &Scenario, index: usize) -> Client {
     if all().all(is_idempotence_implied) {
         config.remove("enable.idempotence");
     }
+    if all().all(is_delivery_timeout_implied) {
+        config.remove("delivery.timeout.ms");
+    }
 
     let is_axis = scenario.matrix.iter().any(|axis| axis.name == CLIENT);
     let is_same = all().all(|other| other.client() == workload.client());
@@ -197,6 +200,15 @@ fn is_idempotence_implied(workload: &Workload) -> bool {
     implied.enable_idempotence = true;
     let settled = implied.settle(|key| key != "enable.idempotence");
     settled.is_ok() && implied == *config
+}
+
+/// Whether a producer's other settings decide its delivery timeout, and its file left that to them.
+fn is_delivery_timeout_implied(workload: &Workload) -> bool {
+    let Some(config) = workload.producer_config() else { return false };
+
+    // A search may have changed those settings since the file was read.
+    workload.has_raised_delivery_timeout
+        && config.delivery_timeout == config.linger + config.request_timeout
 }
 
 /// Returns the keys that have the same value in every variant, other than the default. Axes set the

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use faultline_config::{ClientProfile, ConsumerConfig, ProducerConfig, Scope};
+use faultline_config::{ClientProfile, ConsumerConfig, ProducerConfig, Scope, Trait};
 
 use super::{AxisValue, CHECKED, release, report_conflict};
 use crate::clients::{self, Written};
@@ -57,14 +57,17 @@ fn producer(
     settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
 
     let was_idempotent = config.enable_idempotence;
+    let earlier_timeout = config.delivery_timeout;
     if let Err(error) = config.settle(is_set) {
         report_conflict(&error, scope, &written.config, point, &written.span, diagnostics);
     }
     let has_yielded_idempotence = was_idempotent && !config.enable_idempotence;
+    let has_raised_delivery_timeout =
+        config.client.is(Trait::ChecksSettings) && config.delivery_timeout > earlier_timeout;
 
     let topic = written.topics[0].value.clone();
     let role = Role::Producer { topic, load, config };
-    Workload { has_yielded_idempotence, ..with_role(written, role) }
+    Workload { has_yielded_idempotence, has_raised_delivery_timeout, ..with_role(written, role) }
 }
 
 fn consumer(
