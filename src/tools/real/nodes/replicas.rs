@@ -50,8 +50,8 @@ pub struct Replicas<'a> {
     log_dirs: Vec<PathBuf>,
     all: BTreeMap<TopicPartition, Replica>,
     connections: BTreeMap<ConnId, Connection>,
-    /// The controller has accepted the registration of this process.
-    is_registered: bool,
+    /// The end of the metadata log when this process registered, which is its broker epoch.
+    registered_at: Option<Offset>,
     /// A client has asked this process to delete records.
     is_asked_to_delete: bool,
     /// The offsets up to which DeleteRecords requests that await their responses can delete.
@@ -126,7 +126,7 @@ impl<'a> Replicas<'a> {
             log_dirs,
             all: Default::default(),
             connections: Default::default(),
-            is_registered: false,
+            registered_at: None,
             is_asked_to_delete: false,
             deleting_to: BTreeMap::new(),
             metadata_end: Offset::ZERO,
@@ -370,7 +370,8 @@ impl<'a> Replicas<'a> {
 
         // A restarted broker briefly takes the roles of its earlier process, but serves no request
         // (`BrokerServer.startup`). That epoch ends before the new process is unfenced.
-        if !self.is_registered {
+        let Some(registered_at) = self.registered_at else { return };
+        if watch.epoch_before(partition, registered_at) >= Some(leader_epoch) {
             return;
         }
 
@@ -479,7 +480,7 @@ impl<'a> Replicas<'a> {
             && let Ok(response) = wire::decode_response::<BrokerRegistrationRequest>(frame, 0)
             && response.error_code == 0
         {
-            self.is_registered = true;
+            self.registered_at = Some(Offset(response.broker_epoch));
             let broker_epoch = BrokerEpoch(response.broker_epoch);
             self.events.push(Observation::Broker(BrokerEvent::Registered { broker_epoch }));
         }
@@ -753,6 +754,7 @@ fn end_of(records: &[u8]) -> Option<Offset> {
 #[cfg(test)]
 mod tests {
     use faultline_protocol::wire::encode_request;
+    use kafka_protocol::messages::BrokerRegistrationResponse;
     use kafka_protocol::messages::delete_records_request::{
         DeleteRecordsPartition, DeleteRecordsTopic,
     };
@@ -765,16 +767,20 @@ mod tests {
     use super::*;
 
     const ADMIN: ConnId = ConnId(1);
+    const CONTROLLER: ConnId = ConnId(2);
+
+    /// These offsets of the metadata log lie around the election of broker 1.
+    const BEFORE_ELECTION: i64 = 1;
+    const AFTER_ELECTION: i64 = 1_000;
 
     /// The events of broker 1, which has the only replica of orders-0, and leads in epoch 0. It
     /// writes two segments of one record each. Then `act` gets the path of the first.
     fn events_of_leader(act: impl FnOnce(&mut Replicas<'_>, PathBuf)) -> Vec<Observation> {
-        let is_registered = true;
-        events_of_broker(is_registered, act)
+        events_of_broker(Some(BEFORE_ELECTION), act)
     }
 
     fn events_of_broker(
-        is_registered: bool,
+        broker_epoch: Option<i64>,
         act: impl FnOnce(&mut Replicas<'_>, PathBuf),
     ) -> Vec<Observation> {
         let directory = tempfile::tempdir().unwrap();
@@ -789,7 +795,9 @@ mod tests {
         let log_dirs = [data.clone()].into_iter();
         let mut replicas =
             Replicas::load(BrokerId(1), log_dirs, variant, &watch, &|_| None).unwrap();
-        replicas.is_registered = is_registered;
+        if let Some(broker_epoch) = broker_epoch {
+            register(&mut replicas, broker_epoch);
+        }
 
         let segment = data.join("orders-0/0.log");
         fs::create_dir(data.join("orders-0")).unwrap();
@@ -800,6 +808,15 @@ mod tests {
         replicas.accepted(ADMIN);
         act(&mut replicas, segment);
         replicas.take_events()
+    }
+
+    fn register(replicas: &mut Replicas<'_>, broker_epoch: i64) {
+        let request = encode_request(&BrokerRegistrationRequest::default(), 0, 7, &"1".into());
+        replicas.sent(CONTROLLER, &request).unwrap();
+
+        let response = BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch);
+        let frame = wire::encode_response::<BrokerRegistrationRequest>(&response, 0, 7).unwrap();
+        replicas.received(CONTROLLER, &frame).unwrap();
     }
 
     fn ask_to_delete(replicas: &mut Replicas<'_>, offset: i64) {
@@ -887,12 +904,12 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_leads_only_after_it_has_registered() {
-        for is_registered in [false, true] {
-            let leads = events_of_broker(is_registered, |_, _| {}).iter().any(|event| {
+    fn a_broker_leads_only_if_it_was_elected_after_its_registration() {
+        for broker_epoch in [None, Some(BEFORE_ELECTION), Some(AFTER_ELECTION)] {
+            let leads = events_of_broker(broker_epoch, |_, _| {}).iter().any(|event| {
                 matches!(event, Observation::Replica(_, ReplicaEvent::BecameLeader { .. }))
             });
-            assert_eq!(leads, is_registered);
+            assert_eq!(leads, broker_epoch == Some(BEFORE_ELECTION));
         }
     }
 }
