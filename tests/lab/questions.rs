@@ -426,7 +426,7 @@ fn an_explained_outage_is_not_told_again_as_unexplained() {
             let share = story.share.expect("it is about a part of the outage");
             assert_eq!(share.part_ms, judged.amount_in(Harm::WriteOutage, story.mode));
             assert_eq!(share.whole_ms, judged.figures.total(Harm::WriteOutage).amount);
-            assert!(stories(&[story], Look::plain(200)).contains("This applies to"));
+            assert!(stories(&[story], Look::plain(200)).contains("this diagnosis covers"));
         }
     }
 }

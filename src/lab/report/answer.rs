@@ -126,8 +126,9 @@ impl Opening {
 
         let first = run.first_occurrence();
         let story = run.first_story();
-        // The title of a failed run does not name the mode, so the mechanism begins with it.
-        let is_mode_named = has_own_line && first.is_some();
+        // The title of a failed run does not name the mode, so the mechanism begins with it. The
+        // same holds for the line of a bare figure.
+        let is_mode_named = has_own_line && first.is_some_and(|it| it.mode.is_some());
         let mut why = why_paragraph(run, is_mode_named, language);
         let has_why = !why.is_empty();
         if !has_why && fails_for_bare_figure(run) {

@@ -265,7 +265,7 @@ impl<'a> Worded<'a> {
         ))
     }
 
-    /// `This applies to 8.503 s of the 8.698 s of waiting.`
+    /// `In all, this diagnosis covers 8.503 s of the 8.698 s of waiting.`
     fn share(self) -> Option<String> {
         let share = self.story.share?;
         let fields = json!({ "amount": share.part_ms, "whole": share.whole_ms });

@@ -2,7 +2,6 @@
 //! but a scenario can also limit the number of failures.
 
 use faultline_account::{Period, Servers};
-use faultline_protocol::ErrorCode;
 use faultline_statement::{Mode, Role};
 use faultline_trace::{CommitError, MemberEvent, OperationError, TraceKind};
 use faultline_world::name::Name;
@@ -10,7 +9,7 @@ use indexmap::IndexMap;
 
 use super::is_end;
 use crate::story::Story;
-use crate::waiting::{CoordinatorOf, ROUND_TRIP};
+use crate::waiting::ROUND_TRIP;
 use crate::{Explanation, Harm, Run};
 
 /// An event at which a commit ended with an error.
@@ -70,19 +69,10 @@ impl Story<'_, '_> {
         if error == OperationError::Commit(CommitError::CommitFailed) {
             return self.decide_lost_membership(member, at);
         }
-        if error == OperationError::Commit(CommitError::RebalanceInProgress) {
-            return self.decide(at, Mode::RebalanceBeforeCommit);
-        }
 
-        match error.code()? {
-            ErrorCode::CoordinatorNotAvailable
-            | ErrorCode::NotCoordinator
-            | ErrorCode::RequestTimedOut
-            | ErrorCode::NetworkException => {
-                self.decide_coordinator(member, CoordinatorOf::Group, lately, lately.until)
-            }
-            _ => None,
-        }
+        // No mode describes a commit during a rebalance. An error of the coordinator can end a long
+        // series of retries, whose last moment proves no cause.
+        None
     }
 
     /// Decides why a member was outside its group at an event. An eviction no longer counts once

@@ -556,7 +556,7 @@ short-fix = Fix: {$change}.
 no-mode = mechanism not known
 second-mode = A second mode took part: {$mode}.
 most-of-wait = {$harm}. The reason for {SECONDS($amount)} of it
-share-of-wait = This applies to {SECONDS($amount)} of the {SECONDS($whole)} of waiting.
+share-of-wait = In all, this diagnosis covers {SECONDS($amount)} of the {SECONDS($whole)} of waiting.
 part-of-wait = {SECONDS($amount)} of {$harm ->
         [write-outage] the write outage
         [stall] the stall

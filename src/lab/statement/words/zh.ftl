@@ -526,7 +526,7 @@ short-fix = 对策：{$change}。
 no-mode = 机制不明
 second-mode = 同时起作用的还有：{$mode}。
 most-of-wait = {$harm}。其中 {SECONDS($amount)}的原因
-share-of-wait = 等待共 {SECONDS($whole)}，上述结论只适用于其中的 {SECONDS($amount)}。
+share-of-wait = 等待共 {SECONDS($whole)}，属于上述情形的合计 {SECONDS($amount)}。
 part-of-wait = {$harm ->
         [write-outage] 写入中断
         [stall] 消费停滞
