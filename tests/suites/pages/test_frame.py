@@ -19,7 +19,7 @@ ORIGINS = {
     "campaign_report": ["fuzzer", "faultline merge"],
     "course": ["faultline learn"],
     "second_lesson": ["faultline learn 2", "Seed\n1"],
-    "playground_address": ["on this page"],
+    "playground_address": ["in the URL of this page"],
     "live_cluster": ["127.0.0.1"],
 }
 

@@ -100,8 +100,10 @@ def test_the_ends_of_the_logs_lead_only_if_records_are_lost(page, collection, na
     expect(page.locator(".chart:visible", has_text="Partition ")).to_have_count(int(is_loss))
 
 
-def test_a_group_report_blames_the_crash_in_words_and_in_red(page, group_report):
-    visit(page, group_report)
+def test_a_group_report_blames_the_crash_in_words_and_in_red(page, tmp_path):
+    # The experiments name the crash, and a collection of scenarios has none.
+    faultline("run", "commit-before-processing", "--out", ".", cwd=tmp_path)
+    visit(page, (tmp_path / "report.html").as_uri())
 
     expect(page.locator(".answer:visible")).to_contain_text("The crash of consumer-1")
     red = page.locator(".sequence svg:visible text[fill='#c22a3a']")
