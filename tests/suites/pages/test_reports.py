@@ -6,7 +6,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from program import FIRST_SCENARIOS, PLANTED_SCENARIO
+from program import FIRST_SCENARIOS, PLANTED_SCENARIO, faultline
 from views import WIDTHS, box, visit
 
 
