@@ -27,6 +27,8 @@ pub struct CommitOutage {
     /// so the time after the last failure counts at most as much as the time before it. A member
     /// that has lost its coordinator cannot try, and fails until it has found one.
     pub length: Duration,
+    /// The commits that ended with an error. There are none if a commit was only delayed.
+    pub failed_commits: u64,
     /// The time between the last two failures.
     interval: Duration,
 }
@@ -112,10 +114,10 @@ impl Commits {
             }
             TraceKind::Member(MemberEvent::CommitFailed { .. }) => {
                 self.failed += 1;
-                self.fail(member, now.at, now);
+                self.fail(member, now.at, now).failed_commits += 1;
             }
             &TraceKind::Member(MemberEvent::CommitDelayed { since }) => {
-                self.fail(member, since, now)
+                self.fail(member, since, now);
             }
             _ => {}
         }
@@ -131,18 +133,24 @@ impl Commits {
     }
 
     /// Begins or extends the outage of a member, whose commit has been failing `since` a time.
-    fn fail(&mut self, member: Name, since: Time, now: Moment) {
+    fn fail(&mut self, member: Name, since: Time, now: Moment) -> &mut CommitOutage {
         // Several asynchronous commits can be on their way at once, so another may have succeeded
         // meanwhile. The outage begins no earlier than that.
         let since = self.succeeded.get(&member).map_or(since, |last| since.max(*last));
-        let outage = self.failing.get(&member);
-        let previous = outage.map_or(now, |outage| outage.last);
-        let mut first = outage.map_or(now, |outage| outage.first);
-        first.at = first.at.min(since);
+        let outage = self.failing.entry(member).or_insert(CommitOutage {
+            member,
+            first: now,
+            last: now,
+            length: Duration::ZERO,
+            failed_commits: 0,
+            interval: Duration::ZERO,
+        });
 
-        let length = now.since(first);
-        let interval = now.since(previous);
-        self.failing.insert(member, CommitOutage { member, first, last: now, length, interval });
+        outage.first.at = outage.first.at.min(since);
+        outage.length = now.since(outage.first);
+        outage.interval = now.since(outage.last);
+        outage.last = now;
+        outage
     }
 
     /// Changes the offsets of a partition, and updates the highest lag.

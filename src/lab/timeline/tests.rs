@@ -216,6 +216,12 @@ fn a_commit_outage_does_not_include_a_time_without_commits() {
 }
 
 #[test]
+fn a_commit_outage_counts_only_its_own_failures() {
+    let timeline = after("1 commit-fails, 2 commits a 1, 5 commit-fails, 10 commit-fails");
+    assert_eq!(timeline.commit_outage().unwrap().failed_commits, 2);
+}
+
+#[test]
 fn a_failover_loses_skips_and_reprocesses_records() {
     let script = "1 written a 0, 1 written a 1, 1 written a 2, 2 written a 3, 3 processes a 0, \
         4 failover, 5 resumes 0, 6 processes there 0, 6 processes there 2, \

@@ -11,7 +11,6 @@ use faultline_protocol::topic_of;
 use faultline_scenario::{Comparison, Variant};
 use faultline_timeline::Figure;
 use faultline_timeline::groups::{Consumers, Wait};
-use faultline_trace::{MemberEvent, TraceKind};
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
@@ -245,17 +244,9 @@ fn is_slow_in_outages(account: &Account<'_>, view: View, p99_ms: u64) -> bool {
     explained * 2 > waited
 }
 
-/// The number of commits that failed in the commit outage that an answer would explain. It can be
-/// zero, because a commit that is only delayed makes an outage too.
+/// The number of commits that failed in the commit outage that an answer would explain.
 fn failures_in_outage(account: &Account<'_>) -> u64 {
-    let Some(outage) = account.outcome.timeline.commit_outage() else { return 0 };
-
-    let events = account.outcome.trace.range(outage.first.event..outage.last.event + 1);
-    let failures = events.filter(|(_, event)| {
-        event.machine == outage.member
-            && matches!(event.what, TraceKind::Member(MemberEvent::CommitFailed { .. }))
-    });
-    failures.count() as u64
+    account.outcome.timeline.commit_outage().map_or(0, |outage| outage.failed_commits)
 }
 
 /// Makes a harm of a figure that no entry explains, so that experiments can measure it.
