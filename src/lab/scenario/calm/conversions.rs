@@ -18,6 +18,8 @@ const SESSION: Duration = Duration::from_millis(3_500);
 /// The coordinator may see two changes in either order if their planned times are this close. That
 /// covers the interval of heartbeats, the records of a poll, and a last commit.
 const TIE: Duration = Duration::from_secs(1);
+/// A member that was refused starts again after about this time.
+const RESTART: Duration = Duration::from_secs(1);
 const NEVER: Duration = Duration::MAX;
 
 /// A period in which a member sends no heartbeats.
@@ -120,36 +122,49 @@ fn conversions(group: &str, variant: &Variant, parts: &[Step]) -> Vec<Duration> 
 
 fn gaps(client: &Workload, variant: &Variant) -> Vec<Gap> {
     let of_close = if is_static(client) { GapKind::Interrupted } else { GapKind::Outside };
-    let of_crash = if is_static(client) { GapKind::Interrupted } else { GapKind::Abandoned };
     let mut gaps = vec![Gap { begins: Duration::ZERO, ends: client.start, kind: GapKind::Outside }];
 
     if let Some(ending) = client.membership().and_then(|member| member.ending) {
-        let kind = match ending.kind {
-            EndingKind::Stop | EndingKind::Fail => of_close,
-            EndingKind::Crash => of_crash,
-        };
         let ends = ending.back_after.map_or(NEVER, |after| ending.at + after);
-        gaps.push(Gap { begins: ending.at, ends, kind });
+        gaps.push(match ending.kind {
+            EndingKind::Stop | EndingKind::Fail => Gap { begins: ending.at, ends, kind: of_close },
+            EndingKind::Crash => Gap::of_crash(client, ending.at, ending.back_after),
+        });
     }
 
     for fault in &variant.faults {
         let When::At(begins) = fault.when else { continue };
         let Some(lasts) = fault.duration else { continue };
-        let kind = match fault.action {
-            Action::Process(ProcessAction::Crash) => of_crash,
+        let gap = match fault.action {
+            Action::Process(ProcessAction::Crash) => Gap::of_crash(client, begins, Some(lasts)),
             Action::Process(ProcessAction::Pause) | Action::Network(NetworkAction::Isolate) => {
-                GapKind::Interrupted
+                Gap { begins, ends: begins + lasts, kind: GapKind::Interrupted }
             }
             _ => continue,
         };
         if fault.target.as_ref().is_some_and(|target| is_hit(client, target)) {
-            gaps.push(Gap { begins, ends: begins + lasts, kind });
+            gaps.push(gap);
         }
     }
     gaps
 }
 
 impl Gap {
+    fn of_crash(client: &Workload, begins: Duration, back_after: Option<Duration>) -> Gap {
+        let ends = back_after.map_or(NEVER, |after| begins + after);
+        if !is_static(client) {
+            return Gap { begins, ends, kind: GapKind::Abandoned };
+        }
+        if protocol_of(client) == Some(GroupProtocol::Classic) {
+            return Gap { begins, ends, kind: GapKind::Interrupted };
+        }
+
+        // Under KIP-848, the next process gets UNRELEASED_INSTANCE_ID until the old session is over
+        // (`GroupMetadataManager.throwIfInstanceIdIsUnreleased`).
+        let admitted = begins + SESSION + RESTART;
+        Gap { begins, ends: ends.max(admitted), kind: GapKind::Abandoned }
+    }
+
     /// When the coordinator removes the member, unless that has returned or a server fails.
     fn removal(&self) -> Duration {
         match self.kind {
