@@ -67,6 +67,27 @@ fn a_step_waits_for_the_session_that_a_conversion_renews() {
 }
 
 #[test]
+fn no_ending_of_the_last_member_of_the_consumer_protocol_raises_an_alarm() {
+    let plans = itertools::iproduct!(
+        [true, false],
+        ["crash", "stop"],
+        sweep(vec![7_600], vec![6_000, 7_600, 8_100, 10_500]),
+        sweep(vec![500], vec![500, 2_000, 4_000])
+    );
+    for (is_static, end, at_ms, back_after_ms) in plans {
+        let plan = format!(
+            "start = '1s'; static = {is_static}; end = '{end}'; end-at = '{at_ms}ms'; \
+             back-after = '{back_after_ms}ms'"
+        );
+        let file = file(CLOSES_STATIC, &[&plan]);
+
+        let outcome = run_one(&file, 0, 1, RunOptions::default());
+        assert!(outcome.seen.is_some(), "{:?}", file.notes);
+        assert_eq!(examine(&outcome), None, "{plan}");
+    }
+}
+
+#[test]
 fn a_new_coordinator_postpones_the_downgrade() {
     let fault = "[[fault]]; at = '9s'; do = 'crash'; target = 'coordinator(billing)'; for = '2s'";
     check(CLOSES_STATIC, &format!("start = '1s'; {CLOSES_STATIC}; {fault}"), 20_500);
