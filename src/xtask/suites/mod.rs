@@ -31,7 +31,7 @@ pub struct TestArgs {
 /// Run the long suites of some subjects, as .ci/long does. `cargo xtask test` lists their suites.
 #[derive(Args, Debug)]
 pub struct LongArgs {
-    /// Each subject takes about half an hour on two cores. Without SUBJECT, all of them run.
+    /// A subject can take over an hour on two cores. Without SUBJECT, all of them run.
     #[arg(value_name = "SUBJECT", value_parser = subject_names())]
     subjects: Vec<String>,
 }
