@@ -885,6 +885,7 @@ mod tests {
             matches!(
                 events[..],
                 [
+                    Observation::Broker(BrokerEvent::Registered { .. }),
                     Replica(_, ReplicaEvent::BecameLeader { log_end: Offset(0), .. }),
                     Log(_, LogEvent::Appended { as_leader: true, .. }),
                     Log(_, LogEvent::Appended { as_leader: true, .. }),
