@@ -94,6 +94,20 @@ fn a_new_coordinator_postpones_the_downgrade() {
 }
 
 #[test]
+fn a_new_coordinator_within_the_session_of_a_crashed_member_is_not_calm() {
+    for at_ms in [8_000, 9_500, 11_500] {
+        let plan = format!(
+            "start = '1s'; static = true; {CRASHES}; back-after = '500ms'; \
+             [[fault]]; at = '{at_ms}ms'; do = 'crash'; target = 'coordinator(billing)'; for = '2s'"
+        );
+        let file = file(CLOSES_STATIC, &[&plan]);
+
+        let error = calm::steps(&file.variants[0], None).expect_err("it is not calm");
+        assert!(error.to_string().contains("too close together"), "{error}");
+    }
+}
+
+#[test]
 fn other_steps_of_a_group_with_both_protocols_get_no_more_time() {
     let returns = format!("{CLOSES_STATIC}; back-after = '1s'");
     let leaves = "end = 'stop'; end-at = '8s'";

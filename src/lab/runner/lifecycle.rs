@@ -7,7 +7,7 @@ use std::time::Duration;
 use faultline_client::{GroupNotice, Wait};
 use faultline_protocol::TopicPartition;
 use faultline_protocol::detail::Detail;
-use faultline_scenario::{Ending, EndingKind, Membership};
+use faultline_scenario::{Ending, EndingKind, Membership, RESTART_DELAY};
 use faultline_trace::{Awaited, Because, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Rng, Time, World};
@@ -15,7 +15,6 @@ use rand::RngExt;
 
 use super::crashes::Crash;
 use super::recorder::Recorder;
-use super::transactions::RESTART_DELAY;
 
 /// The supervisor and the members look at the [`Roster`] this often while they wait for each other.
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(50);

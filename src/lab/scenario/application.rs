@@ -9,6 +9,9 @@ use super::table::Section;
 use super::vocabulary::{ERROR_REACTIONS, SEND_ERROR_REACTIONS};
 use crate::ProcessAction;
 
+/// The delay before an application restarts after an exception.
+pub const RESTART_DELAY: Duration = Duration::from_secs(1);
+
 /// The reaction of a member's application to a record that it cannot process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorHandling {

@@ -51,7 +51,7 @@ mod workload;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use application::{ErrorHandling, OnError, OnSendError, Resumption};
+pub use application::{ErrorHandling, OnError, OnSendError, RESTART_DELAY, Resumption};
 pub use catalogue::{METRICS, Metric, MetricKind, TARGET_METRICS, TOPIC_METRICS, metric};
 pub use command::{Command, Service, is_changelog_topic, is_private_topic, name_of_command};
 use diagnostics::Diagnostics;

@@ -8,8 +8,7 @@ const INSTALL_KAFKA: &str = "tests/suites/kafka/kafka install";
 const INSTALL_PLAYWRIGHT: &str = "tests/suites/pages/install";
 const BUILD_PACKAGES: &str = "packages/build";
 
-/// Each subject should take about half an hour on two cores. `.github/workflows/long.yml` has a job
-/// for each.
+/// `.github/workflows/long.yml` has a job for each subject.
 pub const SUBJECTS: &[Subject] = &[
     Subject {
         name: "simulator",

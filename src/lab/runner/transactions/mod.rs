@@ -2,8 +2,6 @@
 
 mod workload;
 
-use std::time::Duration;
-
 use faultline_client::{
     ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState,
 };
@@ -19,9 +17,6 @@ pub(crate) use self::workload::TransactionalProcess;
 use crate::clients::{Clients, Consumer, Producer};
 use crate::recorder::{Completion, ProcessId, Recorder, Write};
 use crate::workload::{into_value, note_fatal_error, trace_of, trace_resets_and_errors};
-
-/// The delay before a program restarts after an exception.
-pub(super) const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The offsets that a transaction commits, and the group member that they belong to.
 pub(super) type Offsets = (ConsumerGroupMetadata, Vec<(TopicPartition, Offset, LeaderEpoch)>);

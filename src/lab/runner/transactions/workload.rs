@@ -4,11 +4,12 @@
 use faultline_client::{ClientError, TransactionState, Wait};
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset};
 use faultline_protocol::ErrorCode;
+use faultline_scenario::RESTART_DELAY;
 use faultline_trace::{Awaited, SendEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Time, World};
 
-use super::{End, RESTART_DELAY, Writer};
+use super::{End, Writer};
 use crate::clients::Clients;
 use crate::crashes::Crash;
 use crate::recorder::{Recorder, Write};

@@ -11,15 +11,15 @@ use faultline_config::GroupProtocol;
 
 use super::settings::protocol_of;
 use super::{Change, RECOVERY, Step, is_hit, is_static};
-use crate::{Action, EndingKind, NetworkAction, ProcessAction, Variant, When, Workload};
+use crate::{
+    Action, EndingKind, NetworkAction, ProcessAction, RESTART_DELAY, Variant, When, Workload,
+};
 
 /// The session timeout that `settings` requires for both protocols.
 const SESSION: Duration = Duration::from_millis(3_500);
 /// The coordinator may see two changes in either order if their planned times are this close. That
 /// covers the interval of heartbeats, the records of a poll, and a last commit.
 const TIE: Duration = Duration::from_secs(1);
-/// A member that was refused starts again after about this time.
-const RESTART: Duration = Duration::from_secs(1);
 const NEVER: Duration = Duration::MAX;
 
 /// A period in which a member sends no heartbeats.
@@ -160,8 +160,9 @@ impl Gap {
         }
 
         // Under KIP-848, the next process gets UNRELEASED_INSTANCE_ID until the old session is over
-        // (`GroupMetadataManager.throwIfInstanceIdIsUnreleased`).
-        let admitted = begins + SESSION + RESTART;
+        // (`GroupMetadataManager.throwIfInstanceIdIsUnreleased`). No failover prolongs that
+        // session, because a step in which both a client and a server fail is not calm.
+        let admitted = begins + SESSION + RESTART_DELAY;
         Gap { begins, ends: ends.max(admitted), kind: GapKind::Abandoned }
     }
 
