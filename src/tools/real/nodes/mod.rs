@@ -11,7 +11,7 @@
 //! | `watch` | reads the decisions of the controllers from their logs |
 //! | `log`, `replicas` | turn a broker's files and frames into the events that our brokers report |
 //! | `expiry` | finds the expired offsets in a coordinator's log |
-//! | `observer_tests` | tests those four on our own servers, whose true events are known |
+//! | `observer_tests` | tests those four against our servers' true events, and in varied orders |
 //! | `clients`, `java` | let Kafka's own clients stand in for ours, on request |
 //! | `missing` | tells what a scenario needs that cannot be played |
 

@@ -39,7 +39,7 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 /// `DeleteRecordsRequest.HIGH_WATERMARK`
-const UP_TO_HIGH_WATERMARK: i64 = -1;
+pub const UP_TO_HIGH_WATERMARK: i64 = -1;
 
 /// The replicas of one process of a broker.
 pub struct Replicas<'a> {
@@ -54,8 +54,6 @@ pub struct Replicas<'a> {
     registered_at: Option<Offset>,
     /// A client has asked this process to delete records.
     is_asked_to_delete: bool,
-    /// The offsets up to which DeleteRecords requests that await their responses can delete.
-    deleting_to: BTreeMap<TopicPartition, Offset>,
     /// The high watermark of the metadata log, as this process has heard it.
     metadata_end: Offset,
     events: Vec<Observation>,
@@ -74,6 +72,15 @@ struct Replica {
     leads: Option<bool>,
     /// The last event about its topic's id was sent.
     has_id: bool,
+    /// The offsets to which DeleteRecords requests may have moved the log start, although no
+    /// response has confirmed that.
+    deleting_to: BTreeMap<RequestId, Offset>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RequestId {
+    connection: ConnId,
+    correlation_id: i32,
 }
 
 #[derive(Default)]
@@ -128,7 +135,6 @@ impl<'a> Replicas<'a> {
             connections: Default::default(),
             registered_at: None,
             is_asked_to_delete: false,
-            deleting_to: BTreeMap::new(),
             metadata_end: Offset::ZERO,
             events: Vec::new(),
         };
@@ -175,7 +181,15 @@ impl<'a> Replicas<'a> {
 
         self.all.insert(
             partition,
-            Replica { log, start, high_watermark, epoch, leads: None, has_id: false },
+            Replica {
+                log,
+                start,
+                high_watermark,
+                epoch,
+                leads: None,
+                has_id: false,
+                deleting_to: BTreeMap::new(),
+            },
         );
         self.name_topic(partition);
 
@@ -225,7 +239,6 @@ impl<'a> Replicas<'a> {
         for path in paths {
             if let Some(partition) = self.partition_in(&path) {
                 self.all.remove(&partition);
-                self.deleting_to.remove(&partition);
             }
             if let Some(directory) = path.parent() {
                 logs.insert(directory.to_owned());
@@ -248,6 +261,7 @@ impl<'a> Replicas<'a> {
             epoch: LeaderEpoch::NONE,
             leads: None,
             has_id: false,
+            deleting_to: BTreeMap::new(),
         });
         let old_end = replica.log.end();
         let change = replica.log.read()?;
@@ -269,6 +283,9 @@ impl<'a> Replicas<'a> {
             };
             replica.start = replica.start.min(to);
             replica.high_watermark = replica.high_watermark.min(to);
+            for requested in replica.deleting_to.values_mut() {
+                *requested = to.min(*requested);
+            }
             events.push(LogEvent::Truncated { from, to, reason });
         }
         if change.is_compacted {
@@ -292,7 +309,7 @@ impl<'a> Replicas<'a> {
         }
         self.events.extend(events.into_iter().map(|event| Observation::Log(partition, event)));
 
-        let is_requested = self.deleting_to.get(&partition).is_some_and(|to| first_base <= *to);
+        let is_requested = self.all[&partition].deleting_to.values().any(|to| first_base <= *to);
         let reason = match (self.retention_bytes)(partition) {
             _ if first_base > old_end => LogStartReason::Leader,
             _ if is_requested => LogStartReason::DeleteRecords,
@@ -450,7 +467,11 @@ impl<'a> Replicas<'a> {
             if let Some(request) = self.note_request(id, frame)
                 && request.api_key == ApiKey::DeleteRecords as i16
             {
-                self.note_deletion(&request.body().map_err(|error| unreadable(&request, error))?);
+                let request_id =
+                    RequestId { connection: id, correlation_id: request.correlation_id };
+                let body: DeleteRecordsRequest =
+                    request.body().map_err(|error| unreadable(&request, error))?;
+                self.note_deletion(request_id, &body);
             }
             return Ok(());
         }
@@ -528,7 +549,9 @@ impl<'a> Replicas<'a> {
             }
             Ok(ApiKey::DeleteRecords) => {
                 let response = wire::decode_response::<DeleteRecordsRequest>(frame, version);
-                self.deleted(&response.map_err(|error| unreadable(request, error))?);
+                let request_id =
+                    RequestId { connection: id, correlation_id: request.correlation_id };
+                self.deleted(request_id, &response.map_err(|error| unreadable(request, error))?);
             }
             _ => {}
         }
@@ -537,13 +560,13 @@ impl<'a> Replicas<'a> {
 
     /// Notes how far a request can delete. A leader moves its log start at once, but responds only
     /// after its followers have. So segments can disappear before any frame shows the new start.
-    fn note_deletion(&mut self, request: &DeleteRecordsRequest) {
+    fn note_deletion(&mut self, id: RequestId, request: &DeleteRecordsRequest) {
         self.is_asked_to_delete = true;
 
         for topic in &request.topics {
             for part in &topic.partitions {
                 let partition = TopicPartition::new(&topic.name, part.partition_index);
-                let Some(replica) = self.all.get(&partition) else { continue };
+                let Some(replica) = self.all.get_mut(&partition) else { continue };
 
                 // The high watermark is known late, but it is never beyond the log end.
                 let to = if part.offset == UP_TO_HIGH_WATERMARK {
@@ -552,17 +575,26 @@ impl<'a> Replicas<'a> {
                     Offset(part.offset)
                 };
                 if replica.leads == Some(true) && to <= replica.log.end() {
-                    self.deleting_to.insert(partition, to);
+                    replica.deleting_to.insert(id, to);
                 }
             }
         }
     }
 
-    fn deleted(&mut self, response: &DeleteRecordsResponse) {
+    fn deleted(&mut self, id: RequestId, response: &DeleteRecordsResponse) {
+        // These errors can end the wait for the followers, after the log start has moved
+        // (`DelayedDeleteRecords`).
+        let late_errors =
+            [ErrorCode::RequestTimedOut.code(), ErrorCode::NotLeaderOrFollower.code()];
+
         for topic in &response.topics {
             for result in &topic.partitions {
                 let partition = TopicPartition::new(&topic.name, result.partition_index);
-                self.deleting_to.remove(&partition);
+                let Some(replica) = self.all.get_mut(&partition) else { continue };
+
+                if !late_errors.contains(&result.error_code) {
+                    replica.deleting_to.remove(&id);
+                }
                 if result.error_code == 0 {
                     let start = Offset(result.low_watermark);
                     self.move_start(partition, start, LogStartReason::DeleteRecords);
@@ -749,168 +781,4 @@ fn end_of(records: &[u8]) -> Option<Offset> {
     };
     let (_, last) = std::iter::successors(read(0), |(end, _)| read(*end)).last()?;
     Some(last.last_offset() + 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use faultline_protocol::wire::encode_request;
-    use kafka_protocol::messages::BrokerRegistrationResponse;
-    use kafka_protocol::messages::delete_records_request::{
-        DeleteRecordsPartition, DeleteRecordsTopic,
-    };
-    use kafka_protocol::messages::delete_records_response::{
-        DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
-    };
-
-    use super::super::log::tests::batch;
-    use super::super::watch::tests::{LOG, watch};
-    use super::*;
-
-    const ADMIN: ConnId = ConnId(1);
-    const CONTROLLER: ConnId = ConnId(2);
-
-    /// These offsets of the metadata log lie around the election of broker 1.
-    const BEFORE_ELECTION: i64 = 1;
-    const AFTER_ELECTION: i64 = 1_000;
-
-    /// The events of broker 1, which has the only replica of orders-0, and leads in epoch 0. It
-    /// writes two segments of one record each. Then `act` gets the path of the first.
-    fn events_of_leader(act: impl FnOnce(&mut Replicas<'_>, PathBuf)) -> Vec<Observation> {
-        events_of_broker(Some(BEFORE_ELECTION), act)
-    }
-
-    fn events_of_broker(
-        broker_epoch: Option<i64>,
-        act: impl FnOnce(&mut Replicas<'_>, PathBuf),
-    ) -> Vec<Observation> {
-        let directory = tempfile::tempdir().unwrap();
-        let watch = RefCell::new(watch(directory.path(), &[LOG]));
-        watch.borrow_mut().changes().unwrap();
-        let text = "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 1\n\
-                    [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\n";
-        let scenario = faultline_scenario::parse("mine", "", text).expect("it is valid");
-        let data = directory.path().join("data");
-        let variant = &scenario.variants[0];
-        fs::create_dir(&data).unwrap();
-        let log_dirs = [data.clone()].into_iter();
-        let mut replicas =
-            Replicas::load(BrokerId(1), log_dirs, variant, &watch, &|_| None).unwrap();
-        if let Some(broker_epoch) = broker_epoch {
-            register(&mut replicas, broker_epoch);
-        }
-
-        let segment = data.join("orders-0/0.log");
-        fs::create_dir(data.join("orders-0")).unwrap();
-        fs::write(&segment, batch(0, 0)).unwrap();
-        fs::write(data.join("orders-0/1.log"), batch(1, 0)).unwrap();
-        replicas.changed([segment.clone()].into_iter()).unwrap();
-
-        replicas.accepted(ADMIN);
-        act(&mut replicas, segment);
-        replicas.take_events()
-    }
-
-    fn register(replicas: &mut Replicas<'_>, broker_epoch: i64) {
-        let request = encode_request(&BrokerRegistrationRequest::default(), 0, 7, &"1".into());
-        replicas.sent(CONTROLLER, &request).unwrap();
-
-        let response = BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch);
-        let frame = wire::encode_response::<BrokerRegistrationRequest>(&response, 0, 7).unwrap();
-        replicas.received(CONTROLLER, &frame).unwrap();
-    }
-
-    fn ask_to_delete(replicas: &mut Replicas<'_>, offset: i64) {
-        let topic = DeleteRecordsTopic::default()
-            .with_name(TopicPartition::new("orders", 0).topic.clone())
-            .with_partitions(vec![DeleteRecordsPartition::default().with_offset(offset)]);
-        let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-        replicas.received(ADMIN, &encode_request(&request, 2, 7, &"admin".into())).unwrap();
-    }
-
-    fn respond(replicas: &mut Replicas<'_>, result: DeleteRecordsPartitionResult) {
-        let topic = DeleteRecordsTopicResult::default()
-            .with_name(TopicPartition::new("orders", 0).topic.clone())
-            .with_partitions(vec![result]);
-        let response = DeleteRecordsResponse::default().with_topics(vec![topic]);
-        let frame = wire::encode_response::<DeleteRecordsRequest>(&response, 2, 7).unwrap();
-        replicas.sent(ADMIN, &frame).unwrap();
-    }
-
-    /// The reason that is reported if the first segment disappears after `act`.
-    fn reason_of_removal(act: impl FnOnce(&mut Replicas<'_>)) -> LogStartReason {
-        let events = events_of_leader(|replicas, segment| {
-            act(replicas);
-            fs::remove_file(&segment).unwrap();
-            replicas.changed([segment].into_iter()).unwrap();
-        });
-
-        let Some(Observation::Log(_, LogEvent::StartMoved { reason, .. })) = events.last() else {
-            panic!("the log start has not moved: {events:?}");
-        };
-        *reason
-    }
-
-    #[test]
-    fn segment_that_disappears_before_the_response_was_deleted_on_request() {
-        for offset in [UP_TO_HIGH_WATERMARK, 1, 2] {
-            let reason = reason_of_removal(|replicas| ask_to_delete(replicas, offset));
-            assert_eq!(reason, LogStartReason::DeleteRecords, "up to {offset}");
-        }
-    }
-
-    #[test]
-    fn request_that_deletes_nothing_does_not_explain_a_removed_segment() {
-        for offset in [0, 3] {
-            let reason = reason_of_removal(|replicas| ask_to_delete(replicas, offset));
-            assert_eq!(reason, LogStartReason::RetentionTime, "up to {offset}");
-        }
-
-        let after_refusal = reason_of_removal(|replicas| {
-            ask_to_delete(replicas, 2);
-            let code = ErrorCode::OffsetOutOfRange.code();
-            respond(replicas, DeleteRecordsPartitionResult::default().with_error_code(code));
-        });
-        assert_eq!(after_refusal, LogStartReason::RetentionTime);
-    }
-
-    #[test]
-    fn files_and_frames_become_the_events_of_a_leader() {
-        let events = events_of_leader(|replicas, _| {
-            ask_to_delete(replicas, 1);
-            respond(replicas, DeleteRecordsPartitionResult::default().with_low_watermark(1));
-        });
-
-        use Observation::{Log, Replica};
-        assert!(
-            matches!(
-                events[..],
-                [
-                    Observation::Broker(BrokerEvent::Registered { .. }),
-                    Replica(_, ReplicaEvent::BecameLeader { log_end: Offset(0), .. }),
-                    Log(_, LogEvent::Appended { as_leader: true, .. }),
-                    Log(_, LogEvent::Appended { as_leader: true, .. }),
-                    Replica(_, ReplicaEvent::HighWatermark { offset: Offset(2), .. }),
-                    Log(
-                        _,
-                        LogEvent::StartMoved {
-                            to: Offset(1),
-                            reason: LogStartReason::DeleteRecords,
-                            ..
-                        }
-                    ),
-                ]
-            ),
-            "{events:?}"
-        );
-    }
-
-    #[test]
-    fn a_broker_leads_only_if_it_was_elected_after_its_registration() {
-        for broker_epoch in [None, Some(BEFORE_ELECTION), Some(AFTER_ELECTION)] {
-            let leads = events_of_broker(broker_epoch, |_, _| {}).iter().any(|event| {
-                matches!(event, Observation::Replica(_, ReplicaEvent::BecameLeader { .. }))
-            });
-            assert_eq!(leads, broker_epoch == Some(BEFORE_ELECTION));
-        }
-    }
 }

@@ -315,9 +315,9 @@ pub(super) mod tests {
 
     /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions.
     /// Then the broker died.
-    pub const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
+    const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
 
-    pub fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
+    fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
         let logs = logs.iter().enumerate().map(|(number, bytes)| {
             let log = directory.join(number.to_string());
             fs::create_dir_all(&log).unwrap();
@@ -325,6 +325,34 @@ pub(super) mod tests {
             (BrokerId(3001 + number as i32), format!("controller-{number}").into(), log)
         });
         Watch::new(logs.collect())
+    }
+
+    /// Commits a record that makes a broker the leader and the only replica of a partition.
+    pub fn elect(
+        watch: &mut Watch,
+        partition: TopicPartition,
+        leader: BrokerId,
+        leader_epoch: LeaderEpoch,
+    ) {
+        watch.note(&ControllerEvent::PartitionChanged {
+            partition,
+            leader,
+            leader_epoch,
+            partition_epoch: PartitionEpoch(leader_epoch.0),
+            isr: vec![leader],
+            replicas: vec![leader],
+            elr: Vec::new(),
+            last_known_leader: None,
+            unclean: false,
+        });
+        watch.next = watch.next + 1;
+    }
+
+    /// Commits a record that changes no partition, and returns its offset.
+    pub fn commit_other_record(watch: &mut Watch) -> Offset {
+        let offset = watch.next;
+        watch.next = offset + 1;
+        offset
     }
 
     #[test]

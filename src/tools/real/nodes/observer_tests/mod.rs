@@ -3,6 +3,7 @@
 
 mod audit;
 mod files;
+mod orders;
 mod servers;
 
 use std::collections::BTreeMap;
