@@ -384,7 +384,9 @@ fn a_member_that_has_returned_from_a_crash_is_not_treated_as_dead() {
 #[test]
 fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
     for mut case in cases(4, 40) {
-        let cut = case.draw(65..75);
+        // At 60 s, the member has rejoined, but has not yet committed.
+        let after_commits = case.draw(65..75);
+        let cut = case.alternate(&[after_commits, 60]);
         let healed = cut + case.draw(30..40);
 
         // Only the pause outlasts the session of 45 s.
@@ -397,6 +399,33 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
         let played = play(&case.text);
         played.assert(played.run.figures.total(Harm::CommitOutage).amount > 0);
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::SessionExpired)) == 0);
+    }
+}
+
+#[test]
+fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
+    for mut case in cases(4, 40) {
+        let mode = case.alternate(&[Mode::SessionExpired, Mode::RequestRejected]);
+        let healed = case.draw(45..55);
+
+        case.topic("t", 1);
+        case.producer("t", 25).with("rate = 1");
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        if mode == Mode::SessionExpired {
+            // No commit succeeds between the rejections and the pause.
+            case.setting("session.timeout.ms", 6_000);
+            case.fault("pause", MEMBER, 9..healed);
+        } else {
+            // This commit is retried, so the last error is that of an outage that has ended.
+            case.fault("reject-client", MEMBER, 20..healed);
+            case.with("request = 'OffsetCommit'\nerror = 'REQUEST_TIMED_OUT'");
+        }
+        case.fault("reject-client", MEMBER, 5..9);
+        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+
+        let played = play(&case.text);
+        let whole = played.run.figures.total(Harm::CommitOutage).amount;
+        played.assert(played.run.amount_in(Harm::CommitOutage, Some(mode)) * 2 > whole);
     }
 }
 

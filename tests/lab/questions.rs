@@ -404,6 +404,16 @@ fn commits_that_fail_after_an_eviction_have_it_as_their_why() {
 }
 
 #[test]
+fn an_eviction_explains_the_wait_between_rejoining_and_the_next_commit() {
+    let scenario = read(include_str!("../fixtures/answers/commits-fail-after-eviction.toml"));
+    let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+
+    let mut told = explain(&scenario.variants[0], &outcome, &Wanted::All).unwrap();
+    told.retain(|story| story.is(Harm::CommitOutage));
+    assert!(!told.is_empty() && told.iter().all(|story| story.mode.is_some()), "{told:?}");
+}
+
+#[test]
 fn an_explained_outage_is_not_told_again_as_unexplained() {
     let text = include_str!("../fixtures/answers/outage-told-twice.toml");
     for (follower, acked) in [(2, 50), (3, 10), (2, 25), (3, 40)] {

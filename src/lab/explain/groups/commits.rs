@@ -1,15 +1,18 @@
-//! Why single commits failed. The account lists only the longest time without a successful commit,
-//! but a scenario can also limit the number of failures.
+//! Why a commit failed, and why a member went without a successful one. The account lists only the
+//! longest such wait, but a scenario can also limit the number of failures.
+
+use std::ops::Range;
 
 use faultline_account::{Period, Servers};
 use faultline_statement::{Mode, Role};
 use faultline_trace::{CommitError, MemberEvent, OperationError, TraceKind};
+use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 
 use super::is_end;
 use crate::story::Story;
-use crate::waiting::ROUND_TRIP;
+use crate::waiting::{CoordinatorOf, ROUND_TRIP};
 use crate::{Explanation, Harm, Run};
 
 /// An event at which a commit ended with an error.
@@ -44,22 +47,77 @@ impl Run<'_> {
 
         let majority = by_mode.values().find(|commits| commits.len() * 2 > total)?;
         let mut story = Story::new(self, Harm::CommitOutage, no_partition);
+        story.show(Role::Step, majority[0].at);
         let mode = story.decide_failed_commit(majority[0]);
         Some(story.end(mode))
+    }
+
+    fn last_failed_commit(&self, member: Name, events: Range<usize>) -> Option<FailedCommit> {
+        self.machine_events(member, events).rev().find_map(|(at, what)| match what {
+            TraceKind::Member(MemberEvent::CommitFailed { error }) => {
+                Some(FailedCommit { at, error: *error })
+            }
+            _ => None,
+        })
+    }
+
+    /// The first eviction that kept a member outside its group at any of these events. The member
+    /// has recovered from one once it has committed, has got partitions again or has ended.
+    fn eviction_in_force(&self, member: Name, events: Range<usize>) -> Option<usize> {
+        let committed = self.last_commit(member, events.start).unwrap_or(0);
+        let renewed = self.last_event(member, committed..events.start, |what| match what {
+            TraceKind::Member(MemberEvent::Owns { partitions }) => !partitions.is_empty(),
+            _ => is_end(what),
+        });
+
+        let mut trial = Story::scratch(self, Name::of(""));
+        let later = self.machine_events(member, renewed.unwrap_or(committed)..events.end);
+        later.map(|(at, _)| at).find(|at| trial.decide_eviction(*at, member).is_some())
+    }
+
+    /// The first event of the round trip that ends at a time.
+    fn round_trip_before(&self, time: Time) -> usize {
+        self.during(Period::before(time, ROUND_TRIP)).start
     }
 }
 
 impl Story<'_, '_> {
+    /// Decides why no commit of a member succeeds, at one moment of a `period`.
+    pub fn decide_commit_wait(&mut self, member: Name, period: Period, now: Time) -> Option<Mode> {
+        let run = self.run;
+        let at = run.after(now);
+        let began = run.during(period).start;
+        let failed = run.last_failed_commit(member, began..at);
+
+        // Just after a failure, the wait has the same cause. Later, another may take over.
+        if let Some(failed) = failed
+            && failed.at >= run.round_trip_before(now)
+            && let Some(mode) = self.decide_failed_commit(failed)
+        {
+            return Some(mode);
+        }
+
+        // If the member has rejoined during this wait, its eviction counts until it tries again.
+        let tried = failed.map_or(began, |failed| failed.at);
+        let eviction = run
+            .eviction_in_force(member, at..at)
+            .or_else(|| run.eviction_in_force(member, tried..at));
+
+        // An evicted member could not commit even if an earlier rejection had not happened.
+        let since = run.round_trip_before(period.from).max(eviction.unwrap_or(0));
+        self.decide_rejected_commit(member, since..at, failed.map(|failed| failed.error))
+            .or_else(|| self.decide_coordinator(member, CoordinatorOf::Group, period, now))
+            .or_else(|| self.decide_eviction(eviction?, member))
+    }
+
     /// Decides why one commit failed. Only a mode that leads to its error can fit.
     fn decide_failed_commit(&mut self, FailedCommit { at, error }: FailedCommit) -> Option<Mode> {
         let run = self.run;
         let member = run.machine(at);
-        let lately = Period::before(run.trace[at].at, ROUND_TRIP);
-        self.show(Role::Step, at);
 
-        let since = run.during(lately).start;
-        if let Some(hit) = run.rejection(member, since..at, Some(error)) {
-            return self.decide(hit, Mode::RequestRejected);
+        let since = run.round_trip_before(run.trace[at].at);
+        if let Some(mode) = self.decide_rejected_commit(member, since..at, Some(error)) {
+            return Some(mode);
         }
         // A consumer reports some errors under another name, so a fault may still be the reason.
         if run.rejection(member, since..at, None).is_some() {
@@ -67,7 +125,7 @@ impl Story<'_, '_> {
         }
 
         if error == OperationError::Commit(CommitError::CommitFailed) {
-            return self.decide_lost_membership(member, at);
+            return self.decide_eviction(run.eviction_in_force(member, at..at)?, member);
         }
 
         // No mode describes a commit during a rebalance. An error of the coordinator can end a long
@@ -75,17 +133,16 @@ impl Story<'_, '_> {
         None
     }
 
-    /// Decides why a member was outside its group at an event. An eviction no longer counts once
-    /// the member has committed, has got partitions again or has ended.
-    fn decide_lost_membership(&mut self, member: Name, before: usize) -> Option<Mode> {
-        let run = self.run;
-        let committed = run.last_commit(member, before).unwrap_or(0);
-        let renewed = run.last_event(member, committed..before, |what| match what {
-            TraceKind::Member(MemberEvent::Owns { partitions }) => !partitions.is_empty(),
-            _ => is_end(what),
-        });
-
-        let mut events = run.machine_events(member, renewed.unwrap_or(committed)..before);
-        events.find_map(|(at, _)| self.decide_eviction(at, member))
+    /// Decides if a fault has rejected a member with the error of its commit. A commit that is
+    /// still being retried has no error yet, so any rejection fits it.
+    fn decide_rejected_commit(
+        &mut self,
+        member: Name,
+        events: Range<usize>,
+        error: Option<OperationError>,
+    ) -> Option<Mode> {
+        let hit = self.run.rejection(member, events, error)?;
+        self.follow(hit);
+        Some(Mode::RequestRejected)
     }
 }

@@ -8,7 +8,7 @@ use faultline_protocol::topic_of;
 use faultline_statement::{Fact, Mode, Role};
 use faultline_timeline::groups::Wait as RecordWait;
 use faultline_trace::history::EventType;
-use faultline_trace::{Awaited, Handling, MemberEvent, TraceKind};
+use faultline_trace::{Awaited, Handling, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -16,7 +16,7 @@ use itertools::Itertools as _;
 use super::is_end;
 use super::work::{Failure, removal, settled_share};
 use crate::story::Story;
-use crate::waiting::{CoordinatorOf, Needs, ROUND_TRIP, Wait};
+use crate::waiting::{Needs, ROUND_TRIP, Wait};
 
 /// Whether the wait of a whole member keeps it from the partition in which it has another wait.
 fn blocks(of_member: &Wait, in_partition: &Wait) -> bool {
@@ -263,28 +263,6 @@ impl Story<'_, '_> {
             matches!(what, TraceKind::Processed { .. }) && run.machine(at) == wait.client
         });
         if is_busy { Some(Mode::ConsumerBacklog) } else { None }
-    }
-
-    /// Decides why no commit of a member succeeds, at one moment of a `period`.
-    pub fn decide_commit_wait(&mut self, member: Name, period: Period, now: Time) -> Option<Mode> {
-        let run = self.run;
-        let at = run.after(now);
-
-        let last_error = run.machine_events(member, 0..at).rev().find_map(|(_, what)| match what {
-            TraceKind::Member(MemberEvent::CommitFailed { error }) => Some(*error),
-            _ => None,
-        });
-        let since = run.during(Period::before(period.from, ROUND_TRIP)).start;
-        if let Some(hit) = run.rejection(member, since..at, last_error) {
-            self.follow(hit);
-            return Some(Mode::RequestRejected);
-        }
-
-        // A successful commit shows that the member has recovered from all earlier evictions.
-        let committed = run.last_commit(member, at).unwrap_or(0);
-        let mut life = run.machine_events(member, committed..at).rev();
-        self.decide_coordinator(member, CoordinatorOf::Group, period, now)
-            .or_else(|| life.find_map(|(at, _)| self.decide_eviction(at, member)))
     }
 
     /// Decides if the coordinator is waiting for the session of this member to expire.
