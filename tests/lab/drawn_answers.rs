@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use faultline_config::{ClientProfile, Trait};
 use faultline_experiment::{Budget, investigate};
+use faultline_explain::{Wanted, explain};
 use faultline_judge::RunOutcome;
 use faultline_report::{Check, Harm, JudgedRun, Look, Mode, RemedyKind, write_answer};
 use faultline_runner::run::{RunOptions, run_one};
@@ -463,6 +464,14 @@ fn a_few_failed_commits_have_their_own_why() {
         let played = play(&case.text);
         played.assert(played.run.measured("failed-commits") > Some(0));
         played.assert(played.why() == Some(mode));
+
+        // The JSON report and a replay agree with the answer.
+        played.assert(played.run.modes[0].name == mode.name());
+        let variant = &played.scenario.variants[0];
+        let mut told = explain(variant, &played.outcome, &Wanted::All).unwrap();
+        played.run.add_stories_of_figures(&mut told);
+        let first = told.iter().find(|story| story.is(Harm::CommitOutage));
+        played.assert(first.is_some_and(|story| story.mode == Some(mode)));
     }
 }
 

@@ -52,6 +52,10 @@ pub fn explain(
     let judge = if is_general { JudgedRun::of } else { JudgedRun::figures };
     let mut report = judge(scenario, variant, &outcome);
     report.overrides.clone_from(&saved.set);
+    if is_general {
+        report.add_stories_of_figures(&mut explanations);
+    }
+
     let mut original = None;
     if is_general && has_experiments && report.applications.is_empty() && has_damage(&report) {
         original = Some(Original::of(scenario, variant, &outcome));

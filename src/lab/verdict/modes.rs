@@ -27,7 +27,8 @@ pub struct Occurrence {
     /// The name of the mode. A bug that needs a switch of `defects` has the name of that.
     #[serde(rename = "mode")]
     pub name: String,
-    /// `None` if no mode fits.
+    /// `None` if no mode fits. A bare figure is not divided among modes, so it has none here, and
+    /// only takes its name from the mode of its story.
     #[serde(skip)]
     pub mode: Option<Mode>,
     pub harm: Harm,
@@ -61,6 +62,9 @@ pub(crate) fn of(
         let mut whole = Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) };
         if has_stories && bound.figure == Figure::FailedCommits {
             whole.story = run.tell_failed_commits();
+        }
+        if let Some(mode) = whole.story.as_ref().and_then(|story| story.mode) {
+            mode.name().clone_into(&mut whole.name);
         }
         return vec![whole];
     }
@@ -216,6 +220,19 @@ impl JudgedRun {
         self.stories
             .iter()
             .chain(self.applications.iter().filter_map(|program| program.told.as_ref()))
+    }
+
+    /// Adds the stories of bare figures to those of the account, which has no entries for them.
+    /// Each comes first among its kind, and replaces a story of the same mode and deciding event.
+    pub fn add_stories_of_figures(&self, stories: &mut Vec<Explanation>) {
+        let figures = self.modes.iter().filter(|part| matches!(part.harm, Harm::Beyond(_)));
+        for own in figures.filter_map(|part| part.story.as_ref()) {
+            let place = stories.iter().take_while(|other| other.kind != own.kind).count();
+            stories.retain(|other| {
+                other.kind != own.kind || other.mode != own.mode || other.decisive != own.decisive
+            });
+            stories.insert(place, own.clone());
+        }
     }
 
     /// The harm to a program's result: its name in the table of words, and its amount.
