@@ -8,10 +8,12 @@ use faultline_config::{ClientProfile, Trait};
 use faultline_experiment::{Budget, investigate};
 use faultline_explain::{Wanted, explain};
 use faultline_judge::RunOutcome;
+use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_report::{Check, Harm, JudgedRun, Look, Mode, RemedyKind, write_answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sweep;
+use faultline_trace::TraceKind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -472,6 +474,42 @@ fn a_few_failed_commits_have_their_own_why() {
         played.run.add_stories_of_figures(&mut told);
         let first = told.iter().find(|story| story.is(Harm::CommitOutage));
         played.assert(first.is_some_and(|story| story.mode == Some(mode)));
+    }
+}
+
+fn is_unclaimed(what: &TraceKind) -> bool {
+    matches!(what, TraceKind::Observed(Observation::Group(_, GroupEvent::Unclaimed { .. })))
+}
+
+#[test]
+fn repeats_after_a_reset_are_not_blamed_on_a_harmless_lost_revocation() {
+    const COPIER: &str = "commit = 'transaction'\noutput = 'results'\nend = 'stop'";
+
+    for mut case in cases(3, 30) {
+        let records = case.draw(30..50);
+        let partitions = case.draw(3..6);
+        let upgraded = case.draw(2..6);
+        let offset = case.draw(0..2);
+
+        case.topic("t", partitions);
+        case.topic("results", 1);
+        case.producer("t", records).with("keys = 100");
+
+        // The group upgrades and downgrades between two heartbeats of its idle first member. That
+        // member then still has a partition that is meant for the third.
+        case.member("t").with(COPIER).with("end-at = '30s'\nback-after = '10s'");
+        case.setting("heartbeat.interval.ms", 14_000);
+        case.member("t").with(COPIER).start(upgraded).with("end-at = '10s'");
+        case.with("config.'group.protocol' = 'consumer'");
+        case.member("t").with(COPIER).start(upgraded + 2).with("end-at = '30s'");
+
+        case.with("[[fault]]\ndo = 'reset-offsets'\ntarget = 't'\ngroup = 't'\nat = '35s'");
+        case.with(&format!("to-offset = {offset}"));
+
+        let played = play(&case.text);
+        played.assert(played.outcome.trace.iter().any(|event| is_unclaimed(&event.what)));
+        played.assert(played.run.amount_in(Harm::Duplicated, Some(Mode::OffsetsMoved)) > 0);
+        played.assert(!played.has_mode(Mode::LostRevocation));
     }
 }
 
