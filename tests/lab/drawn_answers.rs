@@ -6,11 +6,14 @@ use std::ops::Range;
 
 use faultline_config::{ClientProfile, Trait};
 use faultline_experiment::{Budget, investigate};
+use faultline_explain::{Wanted, explain};
 use faultline_judge::RunOutcome;
+use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_report::{Check, Harm, JudgedRun, Look, Mode, RemedyKind, write_answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sweep;
+use faultline_trace::TraceKind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -384,7 +387,9 @@ fn a_member_that_has_returned_from_a_crash_is_not_treated_as_dead() {
 #[test]
 fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
     for mut case in cases(4, 40) {
-        let cut = case.draw(65..75);
+        // At 60 s, the member has rejoined, but has not yet committed.
+        let after_commits = case.draw(65..75);
+        let cut = case.alternate(&[after_commits, 60]);
         let healed = cut + case.draw(30..40);
 
         // Only the pause outlasts the session of 45 s.
@@ -397,6 +402,33 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
         let played = play(&case.text);
         played.assert(played.run.figures.total(Harm::CommitOutage).amount > 0);
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::SessionExpired)) == 0);
+    }
+}
+
+#[test]
+fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
+    for mut case in cases(4, 40) {
+        let mode = case.alternate(&[Mode::SessionExpired, Mode::RequestRejected]);
+        let healed = case.draw(45..55);
+
+        case.topic("t", 1);
+        case.producer("t", 25).with("rate = 1");
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        if mode == Mode::SessionExpired {
+            // No commit succeeds between the rejections and the pause.
+            case.setting("session.timeout.ms", 6_000);
+            case.fault("pause", MEMBER, 9..healed);
+        } else {
+            // This commit is retried, so the last error is that of an outage that has ended.
+            case.fault("reject-client", MEMBER, 20..healed);
+            case.with("request = 'OffsetCommit'\nerror = 'REQUEST_TIMED_OUT'");
+        }
+        case.fault("reject-client", MEMBER, 5..9);
+        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+
+        let played = play(&case.text);
+        let whole = played.run.figures.total(Harm::CommitOutage).amount;
+        played.assert(played.run.amount_in(Harm::CommitOutage, Some(mode)) * 2 > whole);
     }
 }
 
@@ -434,6 +466,50 @@ fn a_few_failed_commits_have_their_own_why() {
         let played = play(&case.text);
         played.assert(played.run.measured("failed-commits") > Some(0));
         played.assert(played.why() == Some(mode));
+
+        // The JSON report and a replay agree with the answer.
+        played.assert(played.run.modes[0].name == mode.name());
+        let variant = &played.scenario.variants[0];
+        let mut told = explain(variant, &played.outcome, &Wanted::All).unwrap();
+        played.run.add_stories_of_figures(&mut told);
+        let first = told.iter().find(|story| story.is(Harm::CommitOutage));
+        played.assert(first.is_some_and(|story| story.mode == Some(mode)));
+    }
+}
+
+fn is_unclaimed(what: &TraceKind) -> bool {
+    matches!(what, TraceKind::Observed(Observation::Group(_, GroupEvent::Unclaimed { .. })))
+}
+
+#[test]
+fn repeats_after_a_reset_are_not_blamed_on_a_harmless_lost_revocation() {
+    const COPIER: &str = "commit = 'transaction'\noutput = 'results'\nend = 'stop'";
+
+    for mut case in cases(3, 30) {
+        let records = case.draw(30..50);
+        let partitions = case.draw(3..6);
+        let upgraded = case.draw(2..6);
+        let offset = case.draw(0..2);
+
+        case.topic("t", partitions);
+        case.topic("results", 1);
+        case.producer("t", records).with("keys = 100");
+
+        // The group upgrades and downgrades between two heartbeats of its idle first member. That
+        // member then still has a partition that is meant for the third.
+        case.member("t").with(COPIER).with("end-at = '30s'\nback-after = '10s'");
+        case.setting("heartbeat.interval.ms", 14_000);
+        case.member("t").with(COPIER).start(upgraded).with("end-at = '10s'");
+        case.with("config.'group.protocol' = 'consumer'");
+        case.member("t").with(COPIER).start(upgraded + 2).with("end-at = '30s'");
+
+        case.with("[[fault]]\ndo = 'reset-offsets'\ntarget = 't'\ngroup = 't'\nat = '35s'");
+        case.with(&format!("to-offset = {offset}"));
+
+        let played = play(&case.text);
+        played.assert(played.outcome.trace.iter().any(|event| is_unclaimed(&event.what)));
+        played.assert(played.run.amount_in(Harm::Duplicated, Some(Mode::OffsetsMoved)) > 0);
+        played.assert(!played.has_mode(Mode::LostRevocation));
     }
 }
 
