@@ -218,7 +218,19 @@ impl Run<'_> {
             story.decide_open_transaction(self.trace[at].at);
         }
 
-        let mode = story.decide_by_ruling(ruling.clone(), None);
+        // The judge has one cause for an overtaken batch, with and without idempotence.
+        let mut mode = None;
+        if let Breach::SequenceStuck { producer, .. } = *breach
+            && ruling.cause() == Some(Cause::RetryOvertaken)
+        {
+            let found = producer.and_then(|name| self.overtaking(name, story.partition, 0..at));
+            mode = Some(match found {
+                Some(overtaking) => story.decide_overtaken(overtaking),
+                None => Mode::FirstBatchOvertaken,
+            });
+        }
+
+        let mode = story.decide_by_ruling(ruling.clone(), mode);
         story.end(mode)
     }
 }

@@ -37,6 +37,7 @@ mod records;
 mod results;
 mod run;
 mod sends;
+mod sequences;
 mod settings;
 mod shares;
 mod story;

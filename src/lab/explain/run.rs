@@ -19,6 +19,7 @@ use rustc_hash::FxHashMap;
 
 use crate::Explanation;
 use crate::groups::{Polls, Work};
+use crate::sequences::{Overtaking, is_sequence_error};
 use crate::transactions::Transactions;
 use crate::verify::Verifier;
 use crate::waiting::Wait;
@@ -61,6 +62,10 @@ pub struct Run<'a> {
     pub(crate) hits: Vec<usize>,
     /// The last send of each record that ended with an error.
     pub(crate) errors: FxHashMap<(Name, u64), usize>,
+    /// The events at which each producer got OUT_OF_ORDER_SEQUENCE_NUMBER in each partition.
+    pub(crate) sequence_errors: FxHashMap<(Name, Name), Vec<usize>>,
+    /// The overtaking behind each of those events, once a story has asked for it.
+    pub(crate) overtakings: RefCell<FxHashMap<usize, Option<Overtaking>>>,
     /// The work of consumer groups, by group and partition.
     pub(crate) works: RefCell<FxHashMap<(Name, Name), Rc<Work>>>,
     /// The work of share groups, by group and partition.
@@ -92,6 +97,8 @@ impl<'a> Run<'a> {
             waits: FxHashMap::default(),
             isr_views: FxHashMap::default(),
             errors: FxHashMap::default(),
+            sequence_errors: FxHashMap::default(),
+            overtakings: RefCell::default(),
             hits: Vec::new(),
             holdings: RefCell::default(),
             works: RefCell::default(),
@@ -123,6 +130,12 @@ impl<'a> Run<'a> {
 
     fn index(&mut self, at: usize, event: &'a TraceEvent) {
         use BrokerEvent::{CleanShutdown, LogDirFailed};
+
+        if is_sequence_error(&event.what)
+            && let Some(partition) = event.what.partition()
+        {
+            self.sequence_errors.entry((event.machine, partition)).or_default().push(at);
+        }
 
         match event.what {
             TraceKind::Started

@@ -1,5 +1,7 @@
 //! The modes of sends that failed, and of records that were sent or appended again.
 
+use std::ops::Range;
+
 use faultline_account::Period;
 use faultline_judge::Stored;
 use faultline_protocol::observe::{LogEvent, Observation, ResponseEvent};
@@ -132,7 +134,8 @@ impl Story<'_, '_> {
                 Some(config) if is_unplaced => config.placement_timeout().0,
                 _ => "delivery.timeout.ms",
             };
-            self.decide_timeout(producer, key, period)
+            self.mention(Owner::Client(producer), key);
+            self.decide_timeout(producer, sent..ended, period)
         } else if error.code()?.is_retriable() {
             self.decide_last_retry(producer, period)
         } else {
@@ -140,14 +143,21 @@ impl Story<'_, '_> {
         }
     }
 
-    /// Decides what a send waited for during a `period`, until the timeout `key` ended it.
+    /// Decides what a send waited for during a `period`, until a timeout ended it. `events`
+    /// reach from the send to its end.
     fn decide_timeout(
         &mut self,
         producer: Name,
-        key: &'static str,
+        events: Range<usize>,
         period: Period,
     ) -> Option<Mode> {
-        self.mention(Owner::Client(producer), key);
+        // More time would not save an overtaken batch, whatever it has waited for the longest.
+        if let Some(overtaking) = self.run.overtaking(producer, self.partition, events.clone())
+            && events.start < overtaking.later_sent
+        {
+            return Some(self.decide_overtaken(overtaking));
+        }
+
         let mode = self
             .decide_by_majority(period, |story, now| story.decide_send_wait(producer, period, now));
         self.explanation.with = Some(Mode::ProducerGaveUp);
@@ -231,7 +241,7 @@ impl Story<'_, '_> {
             (_, Some(RecordListTooLarge), _) => (Owner::Topic(self.partition), "segment.bytes"),
             (_, Some(InvalidTimestamp | InvalidRecord), _) => return Some(Mode::InvalidRecord),
             (_, Some(OutOfOrderSequenceNumber | UnknownProducerId), _) => {
-                return Some(Mode::OutOfOrderSequence);
+                return Some(self.decide_sequence_error(producer, at..at + 1));
             }
             (_, Some(InvalidProducerIdMapping), _) => return Some(Mode::TransactionalIdUnknown),
             (

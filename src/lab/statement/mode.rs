@@ -420,6 +420,12 @@ modes! {
             "not present in metadata", "Local: Message timed out",
         ],
     }
+    FirstBatchOvertaken {
+        scenario: "first-batches-rejected",
+        advises: OneRequestInFlight,
+        prevents: [OneRequestInFlight],
+        words: ["OUT_OF_ORDER_SEQUENCE_NUMBER", "KAFKA-15591"],
+    }
     TransactionEndedByOthers {
         scenario: "fenced-predecessor",
         prevents: [

@@ -4,6 +4,7 @@
 mod answers;
 mod cases;
 mod planted;
+mod sequences;
 mod twin;
 
 use std::collections::BTreeSet;

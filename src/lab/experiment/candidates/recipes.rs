@@ -184,7 +184,7 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
         ]),
         OneRequestInFlight => Rows(vec![
             row(Producer, "max.in.flight.requests.per.connection", |it| {
-                when(!it.producer()?.enable_idempotence, 1)
+                when(it.lets_batches_overtake()?, 1)
             })
             .but("one-in-flight"),
         ]),

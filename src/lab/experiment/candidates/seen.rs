@@ -79,6 +79,12 @@ impl<'a> Seen<'a> {
         self.producer.map(|(_, config)| config)
     }
 
+    /// Whether a batch may overtake another. Idempotence prevents that, except for first batches.
+    pub fn lets_batches_overtake(&self) -> Option<bool> {
+        let was_seen = self.run.modes.iter().any(|it| it.mode == Some(Mode::FirstBatchOvertaken));
+        Some(!self.producer()?.enable_idempotence || was_seen)
+    }
+
     pub fn transactional(&self) -> Option<&ProducerConfig> {
         self.producer().filter(|config| !config.transactional_id.is_empty())
     }

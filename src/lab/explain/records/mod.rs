@@ -351,6 +351,6 @@ impl Story<'_, '_> {
     }
 }
 
-fn is_append(what: &TraceKind) -> bool {
+pub(crate) fn is_append(what: &TraceKind) -> bool {
     matches!(what, TraceKind::Observed(Observation::Log(_, LogEvent::Appended { .. })))
 }

@@ -253,7 +253,10 @@ impl Story<'_, '_> {
         }
 
         match wait.error.and_then(OperationError::code) {
-            Some(ErrorCode::OutOfOrderSequenceNumber) => Some(Mode::OutOfOrderSequence),
+            Some(ErrorCode::OutOfOrderSequenceNumber) => {
+                let since = run.during(Period::before(wait.period.from, ROUND_TRIP)).start;
+                Some(self.decide_sequence_error(wait.client, since..run.after(now)))
+            }
             Some(ErrorCode::ConcurrentTransactions) => Some(Mode::TransactionStillCompleting),
             _ if wait.awaited == Awaited::ProducerId && run.lacks_controller(now) => {
                 self.note_controllers(now);

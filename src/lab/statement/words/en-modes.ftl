@@ -246,6 +246,13 @@ mode-producer-gave-up = the producer stopped trying
     .rule = A producer fails a send when its retries or its time are used up.
     .fix = Let the producer try for longer than an outage lasts.
 
+mode-first-batch-overtaken = first batch overtaken
+    .seen = {$attempted-machine} sent record {$attempted-record} to broker {$attempted-broker}, but {$appended-machine}
+        appended the later record {$appended-record} first.
+    .rule = A leader accepts any sequence number from a producer that it does not know in that partition. It then
+        rejects the earlier batch with OUT_OF_ORDER_SEQUENCE_NUMBER, and the producer may retry until the batch expires.
+    .fix = Set max.in.flight.requests.per.connection=1, so that no batch can overtake another.
+
 mode-transaction-ended-by-others = transaction ended by others
     .rule = A transaction is aborted when it times out, when another producer takes its transactional.id, or when its
         member has left the group.
@@ -568,9 +575,10 @@ mode-new-producer-epoch = resent in a new producer epoch
     .fix = Let no batch fail: give the producer time for a whole outage, or use transactions.
 
 mode-out-of-order-sequence = sequence out of order
-    .rule = A leader accepts only the next sequence number of a producer. A batch that has failed, or that the log has
-        lost, leaves a gap.
-    .fix = Prevent the loss of committed records, and let no batch expire.
+    .rule = A leader accepts only the next sequence number of a producer. The error does not say why it expected a
+        different one. An earlier batch may be late, failed or lost, or later batches may already be in the log.
+    .fix = Check whether records were lost or sends failed before the error. If not, try
+        max.in.flight.requests.per.connection=1.
 
 mode-transactional-id-unknown = the coordinator no longer knew the producer
     .rule = A coordinator forgets a transactional id after transactional.id.expiration.ms, or when __transaction_state
