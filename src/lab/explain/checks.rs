@@ -63,6 +63,7 @@ pub fn mode_of(cause: Cause) -> Option<Mode> {
         Cause::Compacted => CompactedBeforeRead,
         Cause::RetryAppendedTwice => RetryWithoutIdempotence,
         Cause::RetryOvertaken => RetryOvertaken,
+        Cause::FirstBatchOvertaken => FirstBatchOvertaken,
         Cause::Resent | Cause::Resumed => ApplicationSentAgain,
         Cause::ProducerForgotten => ProducerStateLost,
         Cause::Sought | Cause::OffsetsReset => OffsetsMoved,
@@ -218,16 +219,12 @@ impl Run<'_> {
             story.decide_open_transaction(self.trace[at].at);
         }
 
-        // The judge has one cause for an overtaken batch, with and without idempotence.
         let mut mode = None;
-        if let Breach::SequenceStuck { producer, .. } = *breach
-            && ruling.cause() == Some(Cause::RetryOvertaken)
+        if let Breach::SequenceStuck { producer: Some(producer), .. } = *breach
+            && ruling.cause() == Some(Cause::FirstBatchOvertaken)
+            && let Some(overtaking) = self.overtaking(producer, story.partition, 0..at)
         {
-            let found = producer.and_then(|name| self.overtaking(name, story.partition, 0..at));
-            mode = Some(match found {
-                Some(overtaking) => story.decide_overtaken(overtaking),
-                None => Mode::FirstBatchOvertaken,
-            });
+            mode = Some(story.decide_overtaken(overtaking));
         }
 
         let mode = story.decide_by_ruling(ruling.clone(), mode);

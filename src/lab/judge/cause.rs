@@ -78,6 +78,9 @@ causes! {
     Compacted: Settings("cleanup.policy=compact");
     RetryAppendedTwice: Settings("enable.idempotence=false");
     RetryOvertaken: Settings("enable.idempotence=false");
+    /// A leader accepts any sequence from a producer that it does not know, so a later batch can
+    /// pass the first one despite idempotence (KAFKA-15591).
+    FirstBatchOvertaken: Settings("max.in.flight.requests.per.connection");
     /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again
     /// under a new epoch (KIP-360, KAFKA-14034).
     NewProducerEpoch: Settings("a new epoch of an idempotent producer");
@@ -269,7 +272,7 @@ impl Cause {
             Cause::Expired => RecordDeletion,
             Cause::Compacted => Compaction,
             Cause::TopicDeleted | Cause::TopicRecreated => TopicDeletion,
-            Cause::RetryAppendedTwice | Cause::RetryOvertaken => Retry,
+            Cause::RetryAppendedTwice | Cause::RetryOvertaken | Cause::FirstBatchOvertaken => Retry,
             Cause::Resent | Cause::Resumed => Resend,
             Cause::NewProducerEpoch => NewProducerEpoch,
             Cause::ProducerForgotten => ProducerExpiry,

@@ -43,7 +43,7 @@ fn check_early_failure(seed: u64) -> bool {
     let outcome = run_one(&scenario, 0, seed, RunOptions::default());
     let is_overtaken = outcome.violations.iter().any(|violation| {
         violation.rule == Rule::SequenceStuck
-            && violation.ruling.cause() == Some(Cause::RetryOvertaken)
+            && violation.ruling.cause() == Some(Cause::FirstBatchOvertaken)
     });
 
     let report = JudgedRun::of(&scenario, 0, &outcome);

@@ -110,7 +110,7 @@ impl ClusterState {
     /// take it before earlier batches, and then rejects those for good (a known issue of KIP-98).
     pub(super) fn committed_out_of_turn(&mut self, id: TopicPartition, found: OutOfTurn) {
         let overtaking = match found.breach {
-            None => Some(Allowance::of_event(self.now, Cause::RetryOvertaken)),
+            None => Some(Allowance::of_event(self.now, Cause::FirstBatchOvertaken)),
             Some((since, breach)) => {
                 let skips_ahead = matches!(
                     breach,
