@@ -59,7 +59,8 @@ impl Story<'_, '_> {
         }
     }
 
-    /// Shows where the earlier batch went, and the append of the later one.
+    /// Shows where the earlier batch went, and the append of the later one. The mode also covers
+    /// the first batch after a leader has forgotten its producer.
     pub fn decide_overtaken(&mut self, overtaking: Overtaking) -> Mode {
         let run = self.run;
         let partition = self.partition;

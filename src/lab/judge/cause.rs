@@ -80,7 +80,7 @@ causes! {
     RetryOvertaken: Settings("enable.idempotence=false");
     /// A leader accepts any sequence from a producer that it does not know, so a later batch can
     /// pass the first one despite idempotence (KAFKA-15591).
-    FirstBatchOvertaken: Settings("max.in.flight.requests.per.connection");
+    FirstBatchOvertaken: Settings("max.in.flight.requests.per.connection > 1");
     /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again
     /// under a new epoch (KIP-360, KAFKA-14034).
     NewProducerEpoch: Settings("a new epoch of an idempotent producer");

@@ -246,11 +246,12 @@ mode-producer-gave-up = the producer stopped trying
     .rule = A producer fails a send when its retries or its time are used up.
     .fix = Let the producer try for longer than an outage lasts.
 
-mode-first-batch-overtaken = first batch overtaken
+mode-first-batch-overtaken = batch overtaken despite idempotence
     .seen = {$attempted-machine} sent record {$attempted-record} to broker {$attempted-broker}, but {$appended-machine}
         appended the later record {$appended-record} first.
-    .rule = A leader accepts any sequence number from a producer that it does not know in that partition. It then
-        rejects the earlier batch with OUT_OF_ORDER_SEQUENCE_NUMBER, and the producer may retry until the batch expires.
+    .rule = A leader accepts any sequence number from a producer that is new to the partition, or that it has
+        forgotten. It then rejects the earlier batch with OUT_OF_ORDER_SEQUENCE_NUMBER, and the producer may retry
+        until the batch expires.
     .fix = Set max.in.flight.requests.per.connection=1, so that no batch can overtake another.
 
 mode-transaction-ended-by-others = transaction ended by others
@@ -577,7 +578,7 @@ mode-new-producer-epoch = resent in a new producer epoch
 mode-out-of-order-sequence = sequence out of order
     .rule = A leader accepts only the next sequence number of a producer. The error does not say why it expected a
         different one. An earlier batch may be late, failed or lost, or later batches may already be in the log.
-    .fix = Check whether records were lost or sends failed before the error. If not, try
+    .fix = If records were lost or sends failed before the error, prevent that. Otherwise try
         max.in.flight.requests.per.connection=1.
 
 mode-transactional-id-unknown = the coordinator no longer knew the producer

@@ -200,9 +200,9 @@ mode-producer-gave-up = 生产者停止重试
     .rule = 重试次数或时间用完后，生产者就让发送失败。
     .fix = 让生产者的重试时间长于故障时间。
 
-mode-first-batch-overtaken = 首个批次被后续批次抢先
+mode-first-batch-overtaken = 启用幂等后批次仍被抢先
     .seen = {$attempted-machine} 把消息 {$attempted-record} 发给了 Broker {$attempted-broker}，但 {$appended-machine} 先写入了后发的消息 {$appended-record}。
-    .rule = 分区中没有某个生产者的状态时，Leader 会接受它的任意序列号。此后，先发的批次会因 OUT_OF_ORDER_SEQUENCE_NUMBER 被拒绝，生产者可能一直重试到该批次过期。
+    .rule = 生产者首次写入某个分区，或其状态已被清除时，Leader 会接受它的任意序列号。此后，先发的批次会因 OUT_OF_ORDER_SEQUENCE_NUMBER 被拒绝，生产者可能一直重试到该批次过期。
     .fix = 设置 max.in.flight.requests.per.connection=1，使后发的批次无法抢先写入。
 
 mode-transaction-ended-by-others = 事务被强制中止
@@ -477,7 +477,7 @@ mode-new-producer-epoch = 在新的生产者 epoch 中重发
 
 mode-out-of-order-sequence = 序列号错乱
     .rule = Leader 只接受生产者的下一个序列号。仅凭该错误无法判断原因：可能是前面的批次迟到、失败或丢失，也可能是后面的批次已经写入日志。
-    .fix = 先检查出错之前是否有消息丢失或发送失败。如果没有，可尝试 max.in.flight.requests.per.connection=1。
+    .fix = 如果出错之前有消息丢失或发送失败，应先避免这些问题。否则可尝试 max.in.flight.requests.per.connection=1。
 
 mode-transactional-id-unknown = 协调器已不认得该生产者
     .rule = 超过 transactional.id.expiration.ms，或 __transaction_state 丢失消息之后，协调器会忘记该事务 ID。
