@@ -407,17 +407,24 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
 
 #[test]
 fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
-    for mut case in cases(4, 40) {
-        let mode = case.alternate(&[Mode::SessionExpired, Mode::RequestRejected]);
+    use Mode::{ClientCutOff, NoCoordinator, RequestRejected, SessionExpired};
+    for mut case in cases(8, 80) {
+        let mode = case.alternate(&[SessionExpired, RequestRejected, ClientCutOff, NoCoordinator]);
         let healed = case.draw(45..55);
+        let within_session = case.draw(30..40);
 
         case.topic("t", 1);
         case.producer("t", 25).with("rate = 1");
         case.member("t").with("commit = 'after'").processing_ms(900);
-        if mode == Mode::SessionExpired {
+        if mode == SessionExpired {
             // No commit succeeds between the rejections and the pause.
             case.setting("session.timeout.ms", 6_000);
             case.fault("pause", MEMBER, 9..healed);
+        } else if mode == ClientCutOff {
+            case.fault("isolate", MEMBER, 9..within_session);
+        } else if mode == NoCoordinator {
+            let action = case.choose(&["crash", "pause"]);
+            case.fault(action, "broker(1)", 9..within_session);
         } else {
             // This commit is retried, so the last error is that of an outage that has ended.
             case.fault("reject-client", MEMBER, 20..healed);
@@ -429,6 +436,34 @@ fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
         let played = play(&case.text);
         let whole = played.run.figures.total(Harm::CommitOutage).amount;
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(mode)) * 2 > whole);
+    }
+}
+
+#[test]
+fn an_earlier_rejection_of_sends_or_fetches_does_not_hide_a_later_cause() {
+    for mut case in cases(6, 60) {
+        let harm = case.alternate(&[Harm::WriteOutage, Harm::Stall]);
+        let action = case.alternate(&["isolate", "crash", "pause"]);
+        let healed = case.draw(30..40);
+        let client = if harm == Harm::Stall { MEMBER } else { "client(producer-1)" };
+        let target = if action == "isolate" { client } else { "broker(1)" };
+        let mode = if action == "isolate" { Mode::ClientCutOff } else { Mode::OfflinePartition };
+
+        case.topic("t", 1);
+        case.producer("t", 25).with("rate = 1");
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        case.fault(action, target, 9..healed);
+        case.fault("reject-client", client, 5..9);
+        if harm == Harm::Stall {
+            case.with("request = 'Fetch'\nerror = 'NOT_LEADER_OR_FOLLOWER'");
+        } else {
+            case.with("request = 'Produce'\nerror = 'NOT_ENOUGH_REPLICAS'");
+        }
+
+        let played = play(&case.text);
+        let rejected = played.run.amount_in(harm, Some(Mode::RequestRejected));
+        played.assert(rejected > 0);
+        played.assert(played.run.amount_in(harm, Some(mode)) > rejected);
     }
 }
 

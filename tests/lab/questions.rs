@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use faultline_experiment::{Budget, find_causes, investigate};
 use faultline_explain::{Wanted, explain};
 use faultline_report::{
-    Check, Detail, Figure, Harm, JudgedRun, Language, Look, Obstacle, Report, Verdict, answer,
-    ask_for_difference, headline, human, stories,
+    Check, Detail, Figure, Harm, JudgedRun, Language, Look, Mode, Obstacle, Report, Verdict,
+    answer, ask_for_difference, headline, human, stories,
 };
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
@@ -410,7 +410,8 @@ fn an_eviction_explains_the_wait_between_rejoining_and_the_next_commit() {
 
     let mut told = explain(&scenario.variants[0], &outcome, &Wanted::All).unwrap();
     told.retain(|story| story.is(Harm::CommitOutage));
-    assert!(!told.is_empty() && told.iter().all(|story| story.mode.is_some()), "{told:?}");
+    let eviction = Some(Mode::EvictedWhileProcessing);
+    assert!(!told.is_empty() && told.iter().all(|story| story.mode == eviction), "{told:?}");
 }
 
 #[test]

@@ -131,7 +131,8 @@ impl Story<'_, '_> {
             return Some(Mode::ClientPaused);
         }
 
-        if let Some(wait) = run.wait(reader, Some(self.partition), now)
+        let wait = run.wait(reader, Some(self.partition), now);
+        if let Some(wait) = wait
             && let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now)
         {
             self.note_wait(wait.since(period.from));
@@ -143,5 +144,6 @@ impl Story<'_, '_> {
             return Some(mode);
         }
         self.decide_unavailable(self.partition, now, Needs::Isr)
+            .or_else(|| self.decide_rejection(wait?, now))
     }
 }

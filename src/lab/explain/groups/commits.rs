@@ -12,7 +12,7 @@ use indexmap::IndexMap;
 
 use super::is_end;
 use crate::story::Story;
-use crate::waiting::{CoordinatorOf, ROUND_TRIP};
+use crate::waiting::CoordinatorOf;
 use crate::{Explanation, Harm, Run};
 
 /// An event at which a commit ended with an error.
@@ -61,23 +61,20 @@ impl Run<'_> {
         })
     }
 
-    /// The first eviction that kept a member outside its group at any of these events. The member
-    /// has recovered from one once it has committed, has got partitions again or has ended.
-    fn eviction_in_force(&self, member: Name, events: Range<usize>) -> Option<usize> {
-        let committed = self.last_commit(member, events.start).unwrap_or(0);
-        let renewed = self.last_event(member, committed..events.start, |what| match what {
+    /// The eviction that keeps a member outside its group at an event. The member has recovered
+    /// from one once it has committed, has got partitions again or has ended.
+    fn eviction_in_force(&self, member: Name, at: usize) -> Option<usize> {
+        let committed = self.last_commit(member, at).unwrap_or(0);
+        let renewed = self.last_event(member, committed..at, |what| match what {
             TraceKind::Member(MemberEvent::Owns { partitions }) => !partitions.is_empty(),
             _ => is_end(what),
         });
-
-        let mut trial = Story::scratch(self, Name::of(""));
-        let later = self.machine_events(member, renewed.unwrap_or(committed)..events.end);
-        later.map(|(at, _)| at).find(|at| trial.decide_eviction(*at, member).is_some())
+        self.first_eviction(member, renewed.unwrap_or(committed)..at)
     }
 
-    /// The first event of the round trip that ends at a time.
-    fn round_trip_before(&self, time: Time) -> usize {
-        self.during(Period::before(time, ROUND_TRIP)).start
+    fn first_eviction(&self, member: Name, events: Range<usize>) -> Option<usize> {
+        let mut own = self.machine_events(member, events).map(|(at, _)| at);
+        own.find(|at| self.eviction_mode(*at, member).is_some())
     }
 }
 
@@ -100,14 +97,28 @@ impl Story<'_, '_> {
         // If the member has rejoined during this wait, its eviction counts until it tries again.
         let tried = failed.map_or(began, |failed| failed.at);
         let eviction = run
-            .eviction_in_force(member, at..at)
-            .or_else(|| run.eviction_in_force(member, tried..at));
+            .eviction_in_force(member, at)
+            .or_else(|| run.eviction_in_force(member, tried))
+            .or_else(|| run.first_eviction(member, tried..at));
 
         // An evicted member could not commit even if an earlier rejection had not happened.
         let since = run.round_trip_before(period.from).max(eviction.unwrap_or(0));
-        self.decide_rejected_commit(member, since..at, failed.map(|failed| failed.error))
-            .or_else(|| self.decide_coordinator(member, CoordinatorOf::Group, period, now))
-            .or_else(|| self.decide_eviction(eviction?, member))
+        let lately = run.round_trip_before(now).max(since);
+        let error = failed.map(|failed| failed.error);
+        if let Some(mode) = self.decide_rejected_commit(member, lately..at, error) {
+            return Some(mode);
+        }
+        if let Some(mode) = self.decide_coordinator(member, CoordinatorOf::Group, period, now) {
+            return Some(mode);
+        }
+
+        // An older rejection decides only if nothing keeps the member from trying again.
+        if !run.is_held_up(member, now)
+            && let Some(mode) = self.decide_rejected_commit(member, since..at, error)
+        {
+            return Some(mode);
+        }
+        self.decide_eviction(eviction?, member)
     }
 
     /// Decides why one commit failed. Only a mode that leads to its error can fit.
@@ -125,7 +136,7 @@ impl Story<'_, '_> {
         }
 
         if error == OperationError::Commit(CommitError::CommitFailed) {
-            return self.decide_eviction(run.eviction_in_force(member, at..at)?, member);
+            return self.decide_eviction(run.eviction_in_force(member, at)?, member);
         }
 
         // No mode describes a commit during a rebalance. An error of the coordinator can end a long

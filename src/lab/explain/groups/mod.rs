@@ -17,6 +17,7 @@ use itertools::Itertools as _;
 
 use self::work::{Move, first_beyond, removal};
 pub(crate) use self::work::{Polls, Work};
+use crate::Run;
 use crate::shares::DeadLetter;
 use crate::story::Story;
 use crate::waiting::ROUND_TRIP;
@@ -34,6 +35,20 @@ fn is_rebalance(what: &TraceKind) -> bool {
 fn processed_record(what: &TraceKind) -> Option<(Name, i64, u64)> {
     let TraceKind::Processed { partition, offset, value } = *what else { return None };
     Some((partition, offset, value?))
+}
+
+impl Run<'_> {
+    /// The way in which a member that is alive loses its partitions with this event, if it does.
+    fn eviction_mode(&self, at: usize, member: Name) -> Option<Mode> {
+        let what = &self.trace[at].what;
+        let is_overdue = *what == TraceKind::Member(MemberEvent::PollOverdue);
+        match removal(what, member) {
+            Some(SessionExpired) if self.death(member, at, at).is_some() => None,
+            Some(SessionExpired) => Some(Mode::SessionExpired),
+            None if !is_overdue => None,
+            _ => Some(Mode::EvictedWhileProcessing),
+        }
+    }
 }
 
 impl Story<'_, '_> {
@@ -181,7 +196,7 @@ impl Story<'_, '_> {
         let run = self.run;
         let partition = self.partition;
 
-        let lately = run.during(Period::before(run.trace[reset].at, ROUND_TRIP)).start..reset;
+        let lately = run.round_trip_before(run.trace[reset].at)..reset;
         let out_of_range = Some(ErrorCode::OffsetOutOfRange.into());
         if let Some(hit) = run.rejection(run.machine(reset), lately, out_of_range) {
             self.follow(hit);
@@ -391,13 +406,11 @@ impl Story<'_, '_> {
 
     /// Decides if a member that is alive loses its partitions with this event.
     fn decide_eviction(&mut self, at: usize, member: Name) -> Option<Mode> {
-        let what = &self.run.trace[at].what;
-        let is_overdue = *what == TraceKind::Member(MemberEvent::PollOverdue);
-        let (mode, key) = match removal(what, member) {
-            Some(SessionExpired) if self.run.death(member, at, at).is_some() => return None,
-            Some(SessionExpired) => (Mode::SessionExpired, "session.timeout.ms"),
-            None if !is_overdue => return None,
-            _ => (Mode::EvictedWhileProcessing, "max.poll.interval.ms"),
+        let mode = self.run.eviction_mode(at, member)?;
+        let key = if mode == Mode::SessionExpired {
+            "session.timeout.ms"
+        } else {
+            "max.poll.interval.ms"
         };
 
         self.follow(at);

@@ -196,7 +196,8 @@ impl Story<'_, '_> {
             }
             _ => self
                 .decide_client_wait(wait, Needs::Isr, now)
-                .or_else(|| self.decide_fetch(wait, now)),
+                .or_else(|| self.decide_fetch(wait, now))
+                .or_else(|| self.decide_rejection(wait, now)),
         }
     }
 
@@ -205,6 +206,9 @@ impl Story<'_, '_> {
         let lately = Period::before(now, ROUND_TRIP).within(wait.period)?;
         let wait = Wait { awaited: Awaited::Coordinator, period: lately, ..wait };
         if let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now) {
+            return Some(mode);
+        }
+        if let Some(mode) = self.decide_rejection(wait, now) {
             return Some(mode);
         }
 
@@ -249,6 +253,9 @@ impl Story<'_, '_> {
     /// Decides the wait of a record whose member is committing offsets or a transaction.
     fn decide_committing_member(&mut self, wait: Wait, period: Period, now: Time) -> Option<Mode> {
         if let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now) {
+            return Some(mode);
+        }
+        if let Some(mode) = self.decide_rejection(wait, now) {
             return Some(mode);
         }
 

@@ -100,6 +100,21 @@ impl Run<'_> {
         })
     }
 
+    /// The last rejection up to one moment of a wait that can have caused that wait.
+    fn rejection_in(&self, wait: Wait, now: Time) -> Option<usize> {
+        if matches!(wait.awaited, Awaited::Response | Awaited::Linger) {
+            return None;
+        }
+
+        let since = self.round_trip_before(wait.period.from);
+        self.rejection(wait.client, since..self.after(now), wait.error)
+    }
+
+    /// The first event of the round trip that ends at a time.
+    pub(crate) fn round_trip_before(&self, time: Time) -> usize {
+        self.during(Period::before(time, ROUND_TRIP)).start
+    }
+
     /// The replicas for which the acknowledgements of a producer wait.
     fn needs_of(&self, producer: Name) -> Needs {
         let config = self.workload(producer).and_then(Workload::producer_config);
@@ -216,7 +231,8 @@ impl Story<'_, '_> {
         let wait = run.wait(producer, Some(partition), now).or(run.wait(producer, None, now))?;
         let mode = self
             .decide_client_wait(wait, needs, now)
-            .or_else(|| self.decide_indirect_wait(wait, needs, now));
+            .or_else(|| self.decide_indirect_wait(wait, needs, now))
+            .or_else(|| self.decide_rejection(wait, now));
         self.note_wait(wait.since(period.from));
         mode
     }
@@ -254,7 +270,7 @@ impl Story<'_, '_> {
 
         match wait.error.and_then(OperationError::code) {
             Some(ErrorCode::OutOfOrderSequenceNumber) => {
-                let since = run.during(Period::before(wait.period.from, ROUND_TRIP)).start;
+                let since = run.round_trip_before(wait.period.from);
                 Some(self.decide_sequence_error(wait.client, since..run.after(now)))
             }
             Some(ErrorCode::ConcurrentTransactions) => Some(Mode::TransactionStillCompleting),
@@ -279,18 +295,25 @@ impl Story<'_, '_> {
         })
     }
 
+    /// Decides a wait by a rejection of any age. One that is older than a round trip may have
+    /// ended, so callers first look for other reasons.
+    pub fn decide_rejection(&mut self, wait: Wait, now: Time) -> Option<Mode> {
+        let hit = self.run.rejection_in(wait, now)?;
+        self.follow(hit);
+        Some(Mode::RequestRejected)
+    }
+
     /// Decides the waits that producers and consumers have in common.
     pub fn decide_client_wait(&mut self, wait: Wait, needs: Needs, now: Time) -> Option<Mode> {
         use Awaited::*;
         let run = self.run;
         let Wait { client, period, .. } = wait;
 
-        let since = run.during(Period::before(period.from, ROUND_TRIP)).start;
-        if let Some(hit) = run.rejection(client, since..run.after(now), wait.error)
-            && !matches!(wait.awaited, Response | Linger)
+        // A backoff belongs to the rejection with which it began, however long it lasts.
+        if let Some(hit) = run.rejection_in(wait, now)
+            && (wait.awaited == Backoff || hit >= run.round_trip_before(now))
         {
-            self.follow(hit);
-            return Some(Mode::RequestRejected);
+            return self.decide_rejection(wait, now);
         }
 
         let timer = match wait.awaited {
@@ -360,7 +383,13 @@ impl Story<'_, '_> {
         }
 
         match wait.awaited {
-            Leader | Connection | Metadata => self.decide(began, Mode::ClientMissesLeader),
+            Leader | Connection | Metadata => {
+                // A rejection from before the election does not explain a search for this leader.
+                if run.rejection_in(wait, now).is_some_and(|hit| hit > began) {
+                    return self.decide_rejection(wait, now);
+                }
+                self.decide(began, Mode::ClientMissesLeader)
+            }
             Response => self.decide_idle_connection(client, wait.broker?, period).or_else(|| {
                 // A request waits behind all that its leader has yet to receive and to replicate.
                 let leader = host(wait.broker?);
