@@ -26,6 +26,29 @@ target = "broker(1)"
 for = "1s"
 "#;
 
+const TWO_GROUPS: &str = r#"# One group fails to commit, and another waits for longer.
+topic = [{ name = "t", replication-factor = 3 }]
+workload = [
+    { kind = "produce", topic = "t", records = 10, rate = 1, acks = "all" },
+    { kind = "consume", topic = "t", group = "a", commit = "after", processing = "900ms" },
+    { kind = "consume", topic = "t", group = "b", commit = "after", processing = "900ms" },
+]
+[[fault]]
+at = "5.5s"
+do = "reject-client"
+target = "client(consumer-1)"
+request = "OffsetCommit"
+error = "GROUP_AUTHORIZATION_FAILED"
+for = "4s"
+[[fault]]
+at = "5.5s"
+do = "isolate"
+target = "client(consumer-2)"
+for = "25s"
+[expect]
+"*" = { failed-commits = 0 }
+"#;
+
 pub fn directory_with(scenario: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("mine.toml"), scenario).unwrap();
@@ -85,6 +108,16 @@ fn a_setting_of_an_axis_keeps_only_the_expectations_of_its_value() {
         let line = format!("faultline run mine.toml --no-experiments --set acks={acks}");
         assert_eq!(shell(&line, &here).status.code(), Some(code), "{line}");
     }
+}
+
+#[test]
+fn a_replay_tells_the_failed_commits_before_the_longest_commit_outage() {
+    let here = directory_with(TWO_GROUPS);
+    let replayed = json("faultline replay mine.toml --no-experiments", &here);
+
+    let stories = replayed["runs"][0]["explanations"].as_array().unwrap();
+    let first = stories.iter().find(|story| story["kind"] == "commit-outage").unwrap();
+    assert_eq!(first["mode"], "request-rejected", "{replayed}");
 }
 
 #[test]

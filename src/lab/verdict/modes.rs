@@ -227,10 +227,13 @@ impl JudgedRun {
     pub fn add_stories_of_figures(&self, stories: &mut Vec<Explanation>) {
         let figures = self.modes.iter().filter(|part| matches!(part.harm, Harm::Beyond(_)));
         for own in figures.filter_map(|part| part.story.as_ref()) {
-            let place = stories.iter().take_while(|other| other.kind != own.kind).count();
-            stories.retain(|other| {
-                other.kind != own.kind || other.mode != own.mode || other.decisive != own.decisive
-            });
+            let is_same_case = |other: &Explanation| {
+                other.kind == own.kind && other.mode == own.mode && other.decisive == own.decisive
+            };
+            let first_of_kind = stories.iter().position(|other| other.kind == own.kind);
+            let place = first_of_kind.unwrap_or(stories.len());
+
+            stories.retain(|other| !is_same_case(other));
             stories.insert(place, own.clone());
         }
     }
