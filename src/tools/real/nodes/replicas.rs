@@ -583,7 +583,8 @@ impl<'a> Replicas<'a> {
 
     fn deleted(&mut self, id: RequestId, response: &DeleteRecordsResponse) {
         // These errors can end the wait for the followers, after the log start has moved
-        // (`DelayedDeleteRecords`).
+        // (`DelayedDeleteRecords`). A deposed leader also returns the second without deleting
+        // anything. Such a request excuses removals until the broker fetches as a follower.
         let late_errors =
             [ErrorCode::RequestTimedOut.code(), ErrorCode::NotLeaderOrFollower.code()];
 
@@ -667,6 +668,14 @@ impl<'a> Replicas<'a> {
             }
             self.follow(partition, part.current_leader_epoch);
             self.move_start(partition, part.log_start, LogStartReason::Leader);
+
+            // The fetch shows how far it has deleted as a leader, and a follower deletes no more.
+            if let Some(replica) = self.all.get_mut(&partition)
+                && replica.leads == Some(false)
+                && replica.epoch == part.current_leader_epoch
+            {
+                replica.deleting_to.clear();
+            }
         }
 
         for (partition, epoch, offset) in heard {

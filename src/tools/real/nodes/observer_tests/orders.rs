@@ -19,9 +19,10 @@ use kafka_protocol::messages::delete_records_request::{
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
     BrokerRegistrationRequest, BrokerRegistrationResponse, DeleteRecordsRequest,
-    DeleteRecordsResponse,
+    DeleteRecordsResponse, FetchRequest,
 };
 
 use super::super::kafka::directory_in_memory;
@@ -32,6 +33,7 @@ use super::super::watch::tests::{commit_other_record, elect};
 
 const BROKER: BrokerId = BrokerId(1);
 const CONTROLLER: ConnId = ConnId(100);
+const NEW_LEADER: ConnId = ConnId(101);
 
 /// All orders of the steps that keep the order within each chain. Chains can share steps.
 fn orders<S: Copy + PartialEq>(chains: &[Vec<S>]) -> Vec<Vec<S>> {
@@ -194,6 +196,8 @@ enum DeletionStep {
     Request(usize),
     Response(usize),
     Removal,
+    /// The broker is deposed, and its fetch shows that its log start has not moved.
+    Follow,
 }
 
 /// The judge lets retention remove only old records. So that reason raises the alarm for a removal
@@ -212,6 +216,30 @@ fn in_every_order_a_removal_is_requested_only_if_a_request_covers_it() {
             assert_eq!(reported, Some(due_reason(&deletions, order)), "{deletions:?} {order:?}");
         }
     }
+}
+
+#[test]
+fn a_request_that_a_deposed_leader_has_refused_covers_nothing_after_its_fetch() {
+    use DeletionStep::{Follow, Removal, Request, Response};
+    let scenario = scenario();
+    let outcome = Outcome::Rejected(ErrorCode::NotLeaderOrFollower);
+    let deletions = [Deletion { offset: LOG_END, outcome }];
+
+    for order in orders(&[vec![Request(0), Response(0)], vec![Follow, Removal]]) {
+        let reported = reported_reason(&scenario.variants[0], &deletions, &order);
+        assert_eq!(reported, Some(LogStartReason::RetentionTime), "{order:?}");
+    }
+}
+
+fn fetch_with_whole_log(replicas: &mut Replicas<'_>, epoch: LeaderEpoch) {
+    let part = FetchPartition::default()
+        .with_current_leader_epoch(epoch.0)
+        .with_fetch_offset(LOG_END)
+        .with_log_start_offset(0);
+    let topic =
+        FetchTopic::default().with_topic(partition().topic.clone()).with_partitions(vec![part]);
+    let request = FetchRequest::default().with_topics(vec![topic]);
+    replicas.sent(NEW_LEADER, &encode_request(&request, 12, 7, &"1".into())).unwrap();
 }
 
 /// A request within the log counts until it is rejected, because the high watermark is known late.
@@ -246,6 +274,10 @@ fn reported_reason(
             }
             DeletionStep::Response(client) => {
                 deletions[client].respond(&mut replicas, ConnId(client as u64));
+            }
+            DeletionStep::Follow => {
+                elect(&mut cluster.watch.borrow_mut(), partition(), BrokerId(2), LeaderEpoch(1));
+                fetch_with_whole_log(&mut replicas, LeaderEpoch(1));
             }
             DeletionStep::Removal => {
                 for offset in 0..REMOVED_TO {
