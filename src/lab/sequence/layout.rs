@@ -119,7 +119,8 @@ fn words(text: &str) -> Vec<String> {
 
     let is_wide = |sign: &char| sign.width() == Some(2);
     let breaks = |one: &char, next: &char| {
-        (" /".contains(*one) || is_wide(one) || is_wide(next)) && !"，。、；：） ".contains(*next)
+        let belong_together = *one == '（' || "，。、；：） ".contains(*next);
+        (" /".contains(*one) || is_wide(one) || is_wide(next)) && !belong_together
     };
 
     // A broker stays on the line of its number.

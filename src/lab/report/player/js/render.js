@@ -119,7 +119,14 @@ function drawTrack() {
 /** @param {Controls} controls */
 function drawTabs(controls) {
   const buttons = view.runs.map((run, i) => {
-    const button = make('button', '', nameOf(run));
+    const button = make('button');
+    // On a narrow screen, a long setting breaks after a dot, and not within a word.
+    for (const part of nameOf(run).split(/(?<=[a-z]\.)/)) {
+      if (button.hasChildNodes()) button.append(make('wbr'));
+      button.append(part);
+    }
+    // A browser would speak each possible break as a blank.
+    button.setAttribute('aria-label', nameOf(run));
     button.setAttribute('role', 'tab');
     button.setAttribute('aria-selected', String(i === view.tab));
     button.tabIndex = i === view.tab ? 0 : -1;
