@@ -104,7 +104,10 @@ fn assert_worst_story_leads(report: &JudgedRun, place: &str) {
     let misses = [Harm::Lost, Harm::UnreadableRecords, Harm::Skipped, Harm::Unprocessed];
     let has_all_records = misses.iter().all(|harm| report.figures.total(*harm).amount == 0);
     let may_precede = |story: &Explanation| {
-        let has_stopped = matches!(story.harm, Some(Harm::FatalError | Harm::Hung));
+        // A hung consumer is explained by the story of the records that it has not processed.
+        let occurrence = report.modes.iter().find(|part| part.story.as_ref() == Some(story));
+        let explains = occurrence.map(|part| part.harm).or(story.harm);
+        let has_stopped = matches!(explains, Some(Harm::FatalError | Harm::Hung));
         let is_urgent = has_stopped || (story.harm == Some(Harm::Failed) && has_all_records);
         is_urgent && worst == Some(Class::KnownDefect) && story.severity() < worst
     };
