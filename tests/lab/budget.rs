@@ -334,6 +334,25 @@ fn a_second_fault_waits_only_if_it_needs_another_rack() {
 }
 
 #[test]
+fn a_waiting_fault_does_not_reorder_another_fault_and_a_send_at_the_same_instant() {
+    for (action, at) in iproduct!(["pause", "isolate"], 3..=5) {
+        let rest = format!(
+            "tolerate.racks = 1\n\
+             fault = [{{ at = '1s', do = 'isolate', target = 'rack(a)', for = '5s' }}, \
+             {{ at = '2s', do = 'crash', target = 'rack(b)', for = '1s' }}, \
+             {{ at = '{at}s', do = '{action}', target = 'producer-1', for = '1s' }}]"
+        );
+        let written = scenario(THREE_RACKS, &rest);
+        let first = run(&written);
+
+        let fixed = as_admitted(&written, &first).unwrap();
+        let second = run(&fixed);
+        assert_eq!(second.digest, first.digest, "{rest}");
+        assert_eq!(second.trace.digests(), first.trace.digests(), "{rest}");
+    }
+}
+
+#[test]
 fn a_file_whose_own_fault_had_to_wait_does_not_pass_until_it_has_that_time() {
     let rest = "tolerate.racks = 1\n\
                 fault = [{ at = '1s', do = 'crash', target = 'rack(a)', for = '1s' }, \

@@ -325,6 +325,12 @@ impl Simulation {
         self.core.network().scheduler.arm(self.tasks.current.get(), deadline);
     }
 
+    /// From now on, the supervisor precedes the other tasks that are due at the same instant. So a
+    /// wake-up at which it does nothing has no effect on the run.
+    pub fn put_supervisor_first(&self) {
+        self.core.network().scheduler.put_supervisor_first();
+    }
+
     /// A stream of the supervisor's own, by name.
     pub fn rng(&self, stream: &str) -> Rng {
         self.core.rng(SUPERVISOR, Incarnation(0), stream)

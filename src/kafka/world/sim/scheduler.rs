@@ -2,7 +2,7 @@
 //!
 //! A run is one thread, which always polls the task that is due next. Wake-ups at the same instant
 //! are served in the order in which they were requested, so a change of the code does not reorder
-//! them.
+//! them. Only the supervisor can be put ahead of the others.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -59,6 +59,7 @@ pub(super) struct Scheduler {
     tree: Vec<Wake>,
     /// The number of wake-ups requested so far.
     asked: u64,
+    is_supervisor_first: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -71,10 +72,20 @@ struct Wake {
 
 const NEVER: Wake = Wake { at: Time::from_nanos(u64::MAX), number: 0, task: Task::Supervisor };
 const ROOT: usize = 1;
+/// The number that wins every tie. Those of requests begin at 1.
+const FIRST: u64 = 0;
 
 impl Scheduler {
     pub(super) fn new(clock: Clock) -> Scheduler {
-        Scheduler { clock, tree: vec![NEVER; 2], asked: 0 }
+        Scheduler { clock, tree: vec![NEVER; 2], asked: 0, is_supervisor_first: false }
+    }
+
+    /// From now on, the supervisor precedes the other tasks that are due at the same instant.
+    pub(super) fn put_supervisor_first(&mut self) {
+        self.is_supervisor_first = true;
+
+        let pending = self.tree[self.leaf(Task::Supervisor)];
+        self.set(Task::Supervisor, Wake { number: FIRST, ..pending });
     }
 
     /// Ensures that the task is woken at `at` or before.
@@ -84,8 +95,10 @@ impl Scheduler {
         }
 
         if at < self.tree[self.leaf(task)].at {
-            self.set(task, Wake { at, number: self.asked, task });
             self.asked += 1;
+            let is_first = task == Task::Supervisor && self.is_supervisor_first;
+            let number = if is_first { FIRST } else { self.asked };
+            self.set(task, Wake { at, number, task });
         }
     }
 
@@ -161,6 +174,20 @@ mod tests {
             wakes(&mut scheduler),
             [(1, Task::Kernels), (5, B), (5, A), (7, Task::Supervisor)]
         );
+    }
+
+    #[test]
+    fn a_supervisor_that_was_put_first_wins_a_tie_whenever_it_has_asked() {
+        let mut scheduler = Scheduler::new(Clock::default());
+        for (task, at) in [(A, 5), (B, 7), (Task::Supervisor, 5)] {
+            scheduler.arm(task, Time::from_nanos(at));
+        }
+
+        scheduler.put_supervisor_first();
+        assert_eq!(scheduler.advance(None), Some(Task::Supervisor));
+
+        scheduler.arm(Task::Supervisor, Time::from_nanos(7));
+        assert_eq!(wakes(&mut scheduler), [(5, A), (7, Task::Supervisor), (7, B)]);
     }
 
     #[test]

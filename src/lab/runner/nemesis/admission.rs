@@ -1,8 +1,9 @@
 //! Holds a fault back until the budget of `[tolerate]` covers both it and the earlier faults from
 //! which the cluster has not recovered.
 //!
-//! Only an admission changes what is remembered here. So a schedule with the times of the
-//! admissions gives the same run, in which no fault waits.
+//! Only an admission changes what is remembered here, and a fault that is due precedes all else at
+//! its instant. So a schedule with the times of the admissions gives the same run, in which no
+//! fault waits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

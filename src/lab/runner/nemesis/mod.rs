@@ -117,6 +117,11 @@ impl Nemesis {
         // Kafka's own servers do not report enough to tell when they have recovered.
         let is_real = cluster.recorder.state().cluster.is_real;
         let admissions = if is_real { None } else { Admissions::of(variant) };
+        if admissions.is_some() {
+            // Otherwise each retry of a waiting fault would put the supervisor behind the timers
+            // that processes have already set.
+            cluster.testbed.put_supervisor_first();
+        }
 
         Nemesis {
             cluster,
