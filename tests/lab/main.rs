@@ -4,6 +4,7 @@
 mod budget;
 mod calm;
 mod calm_conversions;
+mod calm_requests;
 mod calm_twins;
 mod chinese;
 mod cost;

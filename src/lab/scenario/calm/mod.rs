@@ -6,6 +6,7 @@
 //! reference model does not check its run.
 
 mod conversions;
+mod lookups;
 mod settings;
 
 use std::fmt;
@@ -93,6 +94,8 @@ pub fn steps(variant: &Variant, duration: Option<Duration>) -> Result<Vec<Step>,
     if may_forget_deletion(variant) {
         return Err(NotCalm("it deletes records, and crashes several brokers".to_owned()));
     }
+
+    lookups::check(&variant.topics, &steps)?;
     Ok(steps)
 }
 
