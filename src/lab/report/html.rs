@@ -23,7 +23,7 @@ use crate::columns::other_figures;
 use crate::headline::is_harmless;
 use crate::mirror::legend;
 use crate::page::{self, Neighbours, Origin, Packing};
-use crate::phrases::{command_of, diagram_command, ruling_text};
+use crate::phrases::{command_of, diagram_command, ruling_text, spaced};
 use crate::player::{self, About, Change, Focus, Story, Tab, Texts, in_all_languages, texts_of};
 use crate::shown::Shown;
 use crate::tried::tried;
@@ -211,7 +211,7 @@ pub(crate) fn told<'a>(runs: &[&'a JudgedRun]) -> &'a JudgedRun {
 }
 
 fn page(run: &JudgedRun) -> RunPage<'_> {
-    let label = run.label.replace(',', ", ");
+    let label = spaced(&run.label);
     let figures = other_figures(run).map(|(column, figure)| {
         let title = in_all_languages(|language| column.title_in(language));
         (title, figure, in_all_languages(|language| column.meaning_in(language)))

@@ -18,7 +18,7 @@ use super::table::{self, Line, color};
 use crate::columns::other_figures;
 use crate::headline::{headline, is_harmless};
 use crate::mirror::legend;
-use crate::phrases::command_of;
+use crate::phrases::{command_of, spaced};
 use crate::seeds::hint;
 use crate::tried::tried;
 use crate::{Expectations, Figure, JudgedRun, Language, Look, Verdict, View, count, rule_of, wrap};
@@ -440,7 +440,7 @@ pub fn write_tried(text: &mut String, run: &JudgedRun, look: Look) {
 }
 
 fn heading(run: &JudgedRun) -> String {
-    run_name(&run.label.replace(',', ", "), run.seed)
+    run_name(&spaced(&run.label), run.seed)
 }
 
 fn write_problems(text: &mut String, run: &JudgedRun, look: Look, detail: Detail) {

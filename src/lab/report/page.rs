@@ -96,6 +96,7 @@ pub fn quote(word: &str) -> String {
 /// Only if a built-in template is broken.
 pub fn render(template: &str, origin: &Origin, values: Value) -> Result<String, minijinja::Error> {
     let mut environment = Environment::new();
+    environment.add_filter("spaced", crate::phrases::spaced);
     environment.add_template("page.html", include_str!("templates/page.html"))?;
     environment.add_template("parts.html", include_str!("templates/parts.html"))?;
     let frame = context! {

@@ -99,3 +99,15 @@ pub(crate) fn harm_text(harm: Harm, amount: u64, language: Language) -> String {
 pub fn fault_texts(fault: &FaultReport) -> Texts {
     in_all_languages(|language| fault.in_words(language))
 }
+
+/// Puts a blank between the settings of a label. A list such as `compact,delete` is one value.
+pub(crate) fn spaced(label: &str) -> String {
+    let mut text = String::new();
+    for (index, part) in label.split(',').enumerate() {
+        if index > 0 {
+            text += if part.contains('=') { ", " } else { "," };
+        }
+        text += part;
+    }
+    text
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::phrases::has_planted_defect;
+use crate::phrases::{has_planted_defect, spaced};
 use crate::{Counts, Figure, JudgedRun, Language, View};
 
 /// One run in a chart. Counts are records, and times are microseconds.
@@ -43,8 +43,7 @@ impl Sample {
         let has_outage_figure = run.figures.figure(Figure::WriteOutage).is_some();
         let label = match run.label.as_str() {
             "-" => acks(run).unwrap_or_else(|| language.plain("all-clients")),
-            label => label
-                .replace(',', ", ")
+            label => spaced(label)
                 .replace(&format!("flush.messages={}", i64::MAX), "flush.messages=never"),
         };
 

@@ -13,6 +13,7 @@ use crate::answer::headline_in;
 use crate::columns::{cells, other_figures, topic_cells, topic_harm, topic_rows};
 use crate::headline::{has_lag_of_markers, remark, remarks_on};
 use crate::mirror::{mirror_header, mirror_line};
+use crate::phrases::spaced;
 use crate::{Expectations, JudgedRun, Language, Verdict};
 
 /// A table tries to leave room for a name of this length, such as `all topics`.
@@ -174,7 +175,7 @@ pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
     for (index, line) in lines.iter().enumerate() {
         let mut name = name(line);
         if name.len() > names {
-            wrap(text, &line.name.replace(',', ", "), if line.is_topic { "  " } else { "" }, look);
+            wrap(text, &spaced(&line.name), if line.is_topic { "  " } else { "" }, look);
             name.clear();
         }
         let _ = write!(text, "{name:names$}");

@@ -58,9 +58,11 @@ function toRun({ scene, ...tab }, shortLabel) {
  * @param {Tab[]} tabs
  */
 function shortLabel({ label, scene }, tabs) {
+  // A comma within a value, as in compact,delete, begins no new setting.
+  const separator = /,(?=[^,]*=)/;
   const differences = label
-    .split(',')
-    .filter((setting, i) => tabs.some(other => other.label.split(',')[i] !== setting))
+    .split(separator)
+    .filter((setting, i) => tabs.some(other => other.label.split(separator)[i] !== setting))
     .map(setting => setting.replace(/=[\w.]+\.([A-Z]\w*)$/, '=$1'))
     .map(setting => (setting.length > 40 ? setting.split('=')[1] : setting));
   return differences.join(', ') || (label === '-' ? scene.partition : label);
