@@ -115,9 +115,10 @@ const opens = Math.min(tab.opens, stops.length - 1);
 return { ...tab, ...scene, changes, times, ends, stops, markers, mirrored, opens, shortLabel };
 }
 function shortLabel({ label, scene }, tabs) {
+const separator = /,(?=[^,]*=)/;
 const differences = label
-.split(',')
-.filter((setting, i) => tabs.some(other => other.label.split(',')[i] !== setting))
+.split(separator)
+.filter((setting, i) => tabs.some(other => other.label.split(separator)[i] !== setting))
 .map(setting => setting.replace(/=[\w.]+\.([A-Z]\w*)$/, '=$1'))
 .map(setting => (setting.length > 40 ? setting.split('=')[1] : setting));
 return differences.join(', ') || (label === '-' ? scene.partition : label);
@@ -1650,7 +1651,12 @@ mark.style.setProperty('--at', String(stop.frame / (times.length - 1 || 1)));
 }
 function drawTabs(controls) {
 const buttons = view.runs.map((run, i) => {
-const button = make('button', '', nameOf(run));
+const button = make('button');
+for (const part of nameOf(run).split(/(?<=[a-z]\.)/)) {
+if (button.hasChildNodes()) button.append(make('wbr'));
+button.append(part);
+}
+button.setAttribute('aria-label', nameOf(run));
 button.setAttribute('role', 'tab');
 button.setAttribute('aria-selected', String(i === view.tab));
 button.tabIndex = i === view.tab ? 0 : -1;
