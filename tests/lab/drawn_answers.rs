@@ -407,9 +407,10 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
 
 #[test]
 fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
-    use Mode::{ClientCutOff, NoCoordinator, RequestRejected, SessionExpired};
-    for mut case in cases(8, 80) {
-        let mode = case.alternate(&[SessionExpired, RequestRejected, ClientCutOff, NoCoordinator]);
+    use Mode::{ClientCutOff, ClientPaused, NoCoordinator, RequestRejected, SessionExpired};
+    let modes = [SessionExpired, RequestRejected, ClientCutOff, NoCoordinator, ClientPaused];
+    for mut case in cases(10, 100) {
+        let mode = case.alternate(&modes);
         let healed = case.draw(45..55);
         let within_session = case.draw(30..40);
 
@@ -422,6 +423,8 @@ fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
             case.fault("pause", MEMBER, 9..healed);
         } else if mode == ClientCutOff {
             case.fault("isolate", MEMBER, 9..within_session);
+        } else if mode == ClientPaused {
+            case.fault("pause", MEMBER, 9..within_session);
         } else if mode == NoCoordinator {
             let action = case.choose(&["crash", "pause"]);
             case.fault(action, "broker(1)", 9..within_session);

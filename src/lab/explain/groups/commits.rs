@@ -112,10 +112,14 @@ impl Story<'_, '_> {
             return Some(mode);
         }
 
+        let is_held_up = run.is_held_up(member, now);
+        if is_held_up && eviction.is_none() {
+            self.note_hold(member, now);
+            return Some(Mode::ClientPaused);
+        }
+
         // An older rejection decides only if nothing keeps the member from trying again.
-        if !run.is_held_up(member, now)
-            && let Some(mode) = self.decide_rejected_commit(member, since..at, error)
-        {
+        if !is_held_up && let Some(mode) = self.decide_rejected_commit(member, since..at, error) {
             return Some(mode);
         }
         self.decide_eviction(eviction?, member)
