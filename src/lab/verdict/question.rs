@@ -27,6 +27,9 @@ pub struct Question {
     pub has_failed: bool,
 }
 
+/// A healthy cluster brings a record to its reader within this time.
+const PROMPT_READ_MS: u64 = 100;
+
 impl Question {
     pub(crate) fn of(facts: &Facts<'_>, conclusion: &Conclusion) -> Option<Question> {
         let expectations = &conclusion.expectations;
@@ -55,7 +58,13 @@ impl Question {
 
         let mut figures = met.filter(|claim| claim.figure.is_some_and(is_cost));
         let differing = figures.find(|claim| differs_by_variant(claim, facts))?;
-        let harm = listed_harm(differing, facts);
+
+        // Every reader waits a little. Within its limit, such a wait needs no explanation.
+        let is_prompt = facts.figures.total(Harm::ReadDelay).amount < PROMPT_READ_MS;
+        let mut harm = listed_harm(differing, facts);
+        if harm == Some(Harm::ReadDelay) && is_prompt {
+            harm = None;
+        }
         Some(Question { metric: differing.metric, harm, has_failed: false })
     }
 }
