@@ -51,7 +51,8 @@ impl<'a> Shown<'a> {
 }
 
 fn played_partition(run: &JudgedRun) -> Option<TopicPartition> {
-    let name = match run.stories.first() {
+    // A story can be about a client as a whole, and then names no partition.
+    let name = match run.stories.first().filter(|story| !story.partition.is_empty()) {
         Some(story) => story.partition.clone(),
         None => format!("{}-0", run.settings.topics.keys().next()?),
     };
