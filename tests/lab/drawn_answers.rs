@@ -434,7 +434,12 @@ fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
             case.with("request = 'OffsetCommit'\nerror = 'REQUEST_TIMED_OUT'");
         }
         case.fault("reject-client", MEMBER, 5..9);
-        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+        if mode == ClientPaused {
+            // Only a commit that is being retried waits for the end of the pause.
+            case.with("request = 'OffsetCommit'\nerror = 'COORDINATOR_LOAD_IN_PROGRESS'");
+        } else {
+            case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+        }
 
         let played = play(&case.text);
         let whole = played.run.figures.total(Harm::CommitOutage).amount;
