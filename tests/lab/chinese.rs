@@ -89,7 +89,8 @@ fn chinese_view(page: &str) -> Vec<String> {
 /// The texts with an English word or a missing message. `names` are those of the user.
 fn english_in(page: &str, names: &BTreeSet<String>) -> BTreeSet<String> {
     let identifier = Regex::new(r"`[^`]*`|“[a-z]+”|(指标|检查|预期) [a-z]+").unwrap();
-    let token = Regex::new(r"[A-Za-z0-9_.=/(-]+").unwrap();
+    // A setting with a list, such as cleanup.policy=compact,delete, is one token.
+    let token = Regex::new(r"[a-z.]+=[a-z]+(,[a-z]+)+|[A-Za-z0-9_.=/(-]+").unwrap();
     let word = Regex::new(r"^[A-Za-z][a-z]+$").unwrap();
     let is_english = |token: &str| {
         word.is_match(token) && !names.contains(token) && LATIN.split(' ').all(|it| it != token)
