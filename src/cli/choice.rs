@@ -47,7 +47,7 @@ pub fn change(
 impl Choice {
     /// `label` is like `acks=1,min.insync.replicas=2`.
     pub fn has(&self, label: &str) -> bool {
-        faultline_scenario::label_has(label, &self.variant)
+        faultline_scenario::label_has(label, &self.variant.join(","))
     }
 
     /// The positions of the chosen variants among `labels`. It is an error if there are none.

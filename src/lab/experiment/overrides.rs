@@ -4,7 +4,7 @@
 use faultline_config::{
     ConfigError, Scope, canonical_name, modelled, nearest, scopes_of, to_java, unknown_key,
 };
-use faultline_scenario::{Scenario, ScenarioError, ShareKey};
+use faultline_scenario::{Scenario, ScenarioError, ShareKey, split_label};
 use itertools::Itertools as _;
 use toml_edit::{Array, DocumentMut, Item, Value, table, value};
 
@@ -276,7 +276,7 @@ fn remove_other_expectations(document: &mut DocumentMut, axis: &str, value: &str
     let Some(expect) = document.get_mut("expect").and_then(Item::as_table_like_mut) else { return };
 
     for selector in expect.iter().map(|(selector, _)| selector.to_owned()).collect_vec() {
-        let mut pins = selector.split(',').filter_map(|pin| pin.split_once('='));
+        let mut pins = split_label(&selector).into_iter().filter_map(|pin| pin.split_once('='));
         if pins.any(|(name, other)| name.trim() == axis && other.trim() != value) {
             expect.remove(&selector);
         }

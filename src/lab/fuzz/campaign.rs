@@ -76,9 +76,9 @@ pub struct UserScenario {
 impl UserScenario {
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         let mut scenario = faultline_scenario::parse("own", &self.file, &self.text)?;
-        scenario
-            .variants
-            .retain(|variant| faultline_scenario::label_has(&variant.label(), &self.variant));
+        scenario.variants.retain(|variant| {
+            faultline_scenario::label_has(&variant.label(), &self.variant.join(","))
+        });
         Ok(scenario)
     }
 

@@ -100,14 +100,7 @@ pub fn fault_texts(fault: &FaultReport) -> Texts {
     in_all_languages(|language| fault.in_words(language))
 }
 
-/// Puts a blank between the settings of a label. A list such as `compact,delete` is one value.
+/// Puts a blank between the settings of a label.
 pub(crate) fn spaced(label: &str) -> String {
-    let mut text = String::new();
-    for (index, part) in label.split(',').enumerate() {
-        if index > 0 {
-            text += if part.contains('=') { ", " } else { "," };
-        }
-        text += part;
-    }
-    text
+    faultline_scenario::split_label(label).join(", ")
 }

@@ -481,7 +481,7 @@ pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
     }
 
     let mut pins = Vec::new();
-    for part in text.split(',') {
+    for part in crate::split_label(text) {
         let at = place(text, part);
         let pin = part.split_once('=').map(|(axis, value)| (axis.trim(), value.trim()));
         let Some((axis, value)) = pin.filter(|(axis, value)| !axis.is_empty() && !value.is_empty())

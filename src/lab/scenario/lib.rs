@@ -95,10 +95,26 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// Whether a variant's label, such as `acks=1,min.insync.replicas=2`, has each wanted value.
-pub fn label_has(label: &str, wanted: &[String]) -> bool {
-    let mut wanted = wanted.iter().map(|value| value.trim()).filter(|value| !value.is_empty());
-    wanted.all(|wanted| label.split(',').any(|value| value == wanted))
+/// Splits a variant's label, such as `acks=1,min.insync.replicas=2`, into its settings. A list such
+/// as `compact,delete` is one value.
+pub fn split_label(label: &str) -> Vec<&str> {
+    let mut settings = Vec::new();
+    let mut start = 0;
+    for ((comma, _), next) in label.match_indices(',').zip(label.split(',').skip(1)) {
+        if next.contains('=') || next.trim().is_empty() {
+            settings.push(&label[start..comma]);
+            start = comma + 1;
+        }
+    }
+    settings.push(&label[start..]);
+    settings
+}
+
+/// Whether a variant's label has each setting of `wanted`, which is written like a label.
+pub fn label_has(label: &str, wanted: &str) -> bool {
+    let settings = split_label(label);
+    let mut wanted = split_label(wanted).into_iter().map(str::trim);
+    wanted.all(|setting| setting.is_empty() || settings.contains(&setting))
 }
 
 /// Reads a scenario from text. `file` is for messages and [`Scenario::file`].

@@ -31,6 +31,21 @@ fn acks_of(variant: &Variant) -> Vec<Acks> {
 }
 
 #[test]
+fn a_label_selects_only_its_own_variant_even_if_a_value_is_a_list() {
+    const MATRIX: &str = "[matrix]\n'cleanup.policy' = ['compact', 'compact,delete', 'delete']\n";
+    let file = [TOPIC, PRODUCE, "keys = 5\n", MATRIX].concat();
+
+    for wanted in labels(&read(&[&file])) {
+        let scenario = read(&[&file, &format!("[expect]\n'{wanted}' = {{ lost = 0 }}")]);
+        for variant in &scenario.variants {
+            let label = variant.label();
+            assert_eq!(label_has(&label, &wanted), label == wanted, "{wanted} in {label}");
+            assert_eq!(variant.expect.is_empty(), label != wanted, "{wanted} in {label}");
+        }
+    }
+}
+
+#[test]
 fn acks_is_an_axis_unless_every_producer_sets_it() {
     let scenario = read(&[TOPIC, PRODUCE]);
     assert_eq!(labels(&scenario), ["acks=0", "acks=1", "acks=all"]);

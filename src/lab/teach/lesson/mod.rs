@@ -20,7 +20,7 @@ use faultline_report::player::{
 };
 use faultline_report::{JudgedRun, Text, metric_text, modules, script};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, Shipped, ShippedScenario, Variant, When};
+use faultline_scenario::{Scenario, Shipped, ShippedScenario, Variant, When, label_has};
 use faultline_timeline::progress::Progress;
 use minijinja::context;
 use minijinja::value::Serde;
@@ -243,8 +243,7 @@ impl Lesson {
         let files = files::changes(&outcome.log_files, outcome.started_at);
         let report = JudgedRun::of(&self.scenario, variant, &outcome);
         let applies = |stop: &&StopSpec| {
-            let is_set = |pin: &str| label.split(',').any(|setting| setting == pin);
-            stop.variant.as_ref().is_none_or(|variant| variant.split(',').all(is_set))
+            stop.variant.as_ref().is_none_or(|variant| label_has(&label, variant))
         };
 
         // Few stops have an `expect`. A refuted claim of the scenario puts all the others in doubt.
