@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use faultline_experiment::{Budget, find_causes};
-use faultline_report::{Harm, JudgedRun, Occurrence};
+use faultline_experiment::{Budget, find_causes, with_overrides};
+use faultline_report::{Harm, JudgedRun, Mode, Occurrence};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_statement::words::Language;
 use faultline_testkit::sweep;
@@ -93,8 +93,21 @@ fn objection(case: &Case, report: &JudgedRun) -> Option<String> {
     {
         return Some(format!("The answer lacks {mode}."));
     }
+    if blames_overtaking(report) && blames_overtaking(&with_one_in_flight(case, report.seed)) {
+        return Some("With one request in flight, no batch can overtake another.".to_owned());
+    }
     let figure = case.expects("spares").filter(|it| report.measured(it) != Some(0))?;
     Some(format!("No record is {figure}."))
+}
+
+fn blames_overtaking(report: &JudgedRun) -> bool {
+    report.modes.iter().any(|it| it.mode == Some(Mode::FirstBatchOvertaken))
+}
+
+fn with_one_in_flight(case: &Case, seed: u64) -> JudgedRun {
+    let setting = "max.in.flight.requests.per.connection=1".to_owned();
+    let (_, scenario) = with_overrides(&case.scenario(None), &case.text(None), &[setting]).unwrap();
+    JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
 }
 
 /// Grades the story of each harm that the planted cause has done, and saves the case unless that
