@@ -274,7 +274,11 @@ pub(crate) fn tab_of(shown: &Shown<'_>, at: Option<Time>) -> Option<Tab> {
     let Shown { run, outcome, .. } = *shown;
     let partition = shown.played?;
 
-    let account = run.stories.first();
+    // The offsets and brokers of a story about another log would mean nothing in this one.
+    let account = run
+        .stories
+        .first()
+        .filter(|story| story.partition.is_empty() || story.partition == partition.name.as_str());
     let (offset, story) = match account {
         Some(account) => (account.offset.map(Offset), Story::of(account)),
         None => (None, Story::default()),

@@ -51,12 +51,16 @@ impl<'a> Shown<'a> {
 }
 
 fn played_partition(run: &JudgedRun) -> Option<TopicPartition> {
-    // A story can be about a client as a whole, and then names no partition.
-    let name = match run.stories.first().filter(|story| !story.partition.is_empty()) {
-        Some(story) => story.partition.clone(),
-        None => format!("{}-0", run.settings.topics.keys().next()?),
-    };
+    // A story about a client as a whole names no partition, and the timeline does not follow the
+    // logs of coordinators.
+    if let Some(story) = run.stories.first()
+        && let Some(partition) = TopicPartition::parse(&story.partition)
+        && !is_internal(&partition.name)
+    {
+        return Some(partition);
+    }
 
-    // The timeline does not follow the logs of coordinators.
-    TopicPartition::parse(&name).filter(|partition| !is_internal(&partition.name))
+    let topics = run.settings.topics.keys();
+    let mut partitions = topics.filter_map(|topic| TopicPartition::parse(&format!("{topic}-0")));
+    partitions.find(|partition| !is_internal(&partition.name))
 }
