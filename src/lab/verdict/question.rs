@@ -27,9 +27,6 @@ pub struct Question {
     pub has_failed: bool,
 }
 
-/// A healthy cluster brings a record to its reader within this time.
-const PROMPT_READ_MS: u64 = 100;
-
 impl Question {
     pub(crate) fn of(facts: &Facts<'_>, conclusion: &Conclusion) -> Option<Question> {
         let expectations = &conclusion.expectations;
@@ -59,12 +56,9 @@ impl Question {
         let mut figures = met.filter(|claim| claim.figure.is_some_and(is_cost));
         let differing = figures.find(|claim| differs_by_variant(claim, facts))?;
 
-        // Every reader waits a little. Within its limit, such a wait needs no explanation.
-        let is_prompt = facts.figures.total(Harm::ReadDelay).amount < PROMPT_READ_MS;
-        let mut harm = listed_harm(differing, facts);
-        if harm == Some(Harm::ReadDelay) && is_prompt {
-            harm = None;
-        }
+        // Every reader has a longest wait, even in a healthy run. So a read delay within its limit
+        // does not lead the answer.
+        let harm = listed_harm(differing, facts).filter(|harm| *harm != Harm::ReadDelay);
         Some(Question { metric: differing.metric, harm, has_failed: false })
     }
 }
