@@ -242,9 +242,10 @@ impl<'a> Candidates<'a> {
     }
 
     fn can_help(&self, row: &Row) -> bool {
+        let is_producer_key = matches!(row.key, "metadata.max.age.ms" | "request.timeout.ms");
         match row.place {
             // Producers have the same key, so an answer would seem to have tried theirs.
-            Place::Consumer if row.key == "metadata.max.age.ms" && self.harms_producers() => false,
+            Place::Consumer if is_producer_key && self.harms_producers() => false,
             Place::Mirror | Place::Remote => {
                 self.run.figures.total(self.harm).cluster == Side::Target
             }

@@ -260,6 +260,18 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
         ShorterRequestTimeout => Rows(vec![
             row(Producer, "request.timeout.ms", |it| below(5, it.producer()?.request_timeout))
                 .but("slow-broker"),
+            row(Consumer, "request.timeout.ms", |it| {
+                // The option of these libraries limits only the requests of producers.
+                let lacks_option = matches!(it.member?.client()?.name, "franz-go" | "kafka-go");
+                if lacks_option || !it.group_has_missed_leader() {
+                    return None;
+                }
+
+                // A broker may hold a fetch for `fetch.max.wait.ms`, which must not time out.
+                let consumer = it.consumer()?;
+                below(consumer.fetch_max_wait.as_secs() + 5, consumer.request_timeout)
+            })
+            .but("slow-broker"),
         ]),
         ShorterReplicaLagTimeMax => Rows(vec![
             row(Cluster, "replica.lag.time.max.ms", |it| {

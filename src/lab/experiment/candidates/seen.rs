@@ -7,6 +7,7 @@ use faultline_config::{
     BrokerConfig, ConsumerConfig, EffectiveTopicConfig, GroupProtocol, ProducerConfig,
     ShareGroupConfig,
 };
+use faultline_explain::Harm;
 use faultline_scenario::{
     Action, AdminAction, DiskAction, FailoverOffsets, Membership, OnError, ProcessAction,
     ProduceLoad, Role, Topic, Variant, Workload,
@@ -83,6 +84,12 @@ impl<'a> Seen<'a> {
     pub fn lets_batches_overtake(&self) -> Option<bool> {
         let was_seen = self.run.modes.iter().any(|it| it.mode == Some(Mode::FirstBatchOvertaken));
         Some(!self.producer()?.enable_idempotence || was_seen)
+    }
+
+    /// Whether a group has waited for a client to find the leader.
+    pub fn group_has_missed_leader(&self) -> bool {
+        let amount = |harm| self.run.amount_in(harm, Some(Mode::ClientMissesLeader));
+        amount(Harm::Stall) + amount(Harm::Late) > 0
     }
 
     pub fn transactional(&self) -> Option<&ProducerConfig> {
