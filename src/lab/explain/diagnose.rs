@@ -298,7 +298,7 @@ fn diagnose_waits<'r, 'a>(
 ) -> Vec<Diagnosis<'r, 'a>> {
     let whole: Duration = waits.iter().map(|(period, _)| period.length()).sum();
 
-    let mut slices = Vec::new();
+    let mut slices: IndexMap<Option<Name>, Vec<_>> = IndexMap::new();
     for &(period, waiter) in waits {
         let share = (period.length() * MOMENTS).as_nanos().div_ceil(whole.as_nanos().max(1));
         let count = share.max(1) as u32;
@@ -315,14 +315,20 @@ fn diagnose_waits<'r, 'a>(
             };
             let mode = story.decide_moment(entry, period, waiter, now);
             let amount = start_ms(slice + 1) - start_ms(slice);
-            slices.push(Diagnosis { amount, ..Diagnosis::drafted(story, mode, Vec::new()) });
+            let of_client = slices.entry(story.waiting_client).or_default();
+            of_client.push(Diagnosis { amount, ..Diagnosis::drafted(story, mode, Vec::new()) });
         }
     }
+
+    // A record can wait for its producer and then for its member, both for the same reason. `join`
+    // keeps the first story, which must be that of the client that has waited longer.
+    let mut by_client = Vec::from_iter(slices.into_values().flat_map(join));
+    by_client.sort_by_key(|part| Reverse(part.amount));
+    let mut parts = join(by_client);
 
     // The slices have the whole milliseconds of each period. The fractions of all periods may make
     // a few more, which go to the mode that they change least.
     let fractions_ns: u128 = waits.iter().map(|(it, _)| it.length().as_nanos() % 1_000_000).sum();
-    let mut parts = join(slices);
     largest_of_largest_mode(&mut parts).amount += (fractions_ns / 1_000_000) as u64;
     parts
 }

@@ -24,6 +24,8 @@ pub(crate) struct Story<'r, 'a> {
     pub partition: Name,
     /// The result so far. It gets its statements only in [`Story::end`].
     pub explanation: Explanation,
+    /// The client whose wait is among the evidence.
+    pub waiting_client: Option<Name>,
     /// The evidence so far, in the order in which it was noted.
     notes: Vec<Note<'r, 'a>>,
 }
@@ -42,12 +44,13 @@ impl<'r, 'a> Story<'r, 'a> {
         let kind = harm.map_or(KEPT, Harm::name);
         let explanation =
             Explanation { kind, harm, partition: partition.to_string(), ..Explanation::default() };
-        Story { run, partition, explanation, notes: Vec::new() }
+        Story { run, partition, explanation, waiting_client: None, notes: Vec::new() }
     }
 
     /// A story that only tries a decision, and is dropped with its evidence.
     pub fn scratch(run: &'r Run<'a>, partition: Name) -> Story<'r, 'a> {
-        Story { run, partition, explanation: Explanation::default(), notes: Vec::new() }
+        let explanation = Explanation::default();
+        Story { run, partition, explanation, waiting_client: None, notes: Vec::new() }
     }
 
     /// Adds evidence at this place of the story, if the story is ever told. The mode cannot depend

@@ -3,7 +3,7 @@
 
 use faultline_account::Period;
 use faultline_protocol::BrokerId;
-use faultline_scenario::{Action, NetworkAction, topology};
+use faultline_scenario::{Action, NetworkAction, Target, topology};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{TraceKind, is_controller};
 use faultline_world::Time;
@@ -11,7 +11,7 @@ use faultline_world::name::Name;
 use faultline_world::sim::{Hold, Place};
 use itertools::Itertools as _;
 
-use super::{ROUTINE, siblings};
+use super::{ROUTINE, Wait, siblings};
 use crate::Run;
 use crate::run::host;
 use crate::story::Story;
@@ -50,6 +50,37 @@ impl Run<'_> {
             .iter()
             .filter(move |(place, hold)| *place == (from, Some(to)) && hold.fault.is_none())
             .map(|(_, hold)| hold)
+    }
+
+    /// The start of the last fault that separates two machines at one moment. A hold shows such a
+    /// fault only if one of them has sent something to the other.
+    pub(super) fn cut_between(&self, ends: [Name; 2], now: Time) -> Option<usize> {
+        use NetworkAction::{Heal, Isolate, Partition};
+        let present = self.after(now);
+
+        for (start, action, targets) in self.faults(present).rev() {
+            match action {
+                Action::Network(Heal) => return None,
+                Action::Network(Isolate | Partition { .. }) => {}
+                _ => continue,
+            }
+            if self.fault_end(start).is_some_and(|end| end < present) {
+                continue;
+            }
+
+            // Only the links between these two machines matter, and a cluster can have many others.
+            let resolve = |target: &Target| {
+                let mut machines = topology::names(target, self.variant);
+                machines.retain(|machine| ends.iter().any(|end| end.as_str() == machine));
+                machines
+            };
+            let fault = self.outcome.pinned.get(&self.fault_of(start)?)?;
+            let (links, _) = fault.links(&resolve(&Target::Fixed(targets.to_vec())), &resolve);
+            if !links.is_empty() {
+                return Some(start);
+            }
+        }
+        None
     }
 
     /// Whether the event `hit` has dropped a message between two machines, or still delays one.
@@ -129,6 +160,26 @@ impl Story<'_, '_> {
         let longest_ms = hold.longest.as_millis() as u64;
         self.say(Role::Cause, Fact::HeldUp { fault, from, to, from_ms, until_ms, longest_ms });
         self.explanation.root.push(fault);
+    }
+
+    /// Names the faults that keep a deposed leader from telling its client about the new one. They
+    /// are only steps of the story, so that its few causes include the client's wait.
+    pub(super) fn note_missing_response(&mut self, wait: Wait, now: Time) {
+        let Some(broker) = wait.broker.map(host) else { return };
+        self.when_told(move |story| {
+            let run = story.run;
+            let since = run.round_trip_before(wait.period.from);
+            let stop = run.stop(wait.broker, run.after(now)).filter(|stop| *stop >= since);
+            let cut = run.cut_between([wait.client, broker], now);
+            for at in stop.into_iter().chain(cut) {
+                story.show(Role::Step, at);
+                story.explanation.root.extend(run.fault_of(at).map(|index| index + 1));
+            }
+
+            if let Some((fault, _)) = run.longest_hold((broker, None), now) {
+                story.explanation.root.push(fault);
+            }
+        });
     }
 
     /// Adds what keeps the heartbeats of a broker from a controller.

@@ -115,6 +115,16 @@ impl Run<'_> {
         self.during(Period::before(time, ROUND_TRIP)).start
     }
 
+    /// Whether a client waits for a broker that it wrongly takes for the leader.
+    fn waits_for_deposed_leader(&self, wait: Wait, partition: Name, now: Time) -> bool {
+        let Some(broker) = wait.broker else { return false };
+        let leads_at = |time| self.leader(partition, self.after(time)) == Some(broker);
+
+        // A consumer can also fetch from a follower on purpose (KIP-392).
+        let is_meant_for_leader = wait.awaited != Awaited::Fetch || leads_at(wait.period.from);
+        is_meant_for_leader && !leads_at(now)
+    }
+
     /// The replicas for which the acknowledgements of a producer wait.
     fn needs_of(&self, producer: Name) -> Needs {
         let config = self.workload(producer).and_then(Workload::producer_config);
@@ -364,11 +374,10 @@ impl Story<'_, '_> {
             return Some(mode);
         }
 
-        let was_deposed =
-            wait.awaited != Fetch && wait.broker.is_some() && wait.broker != state.leader;
         let began = run.since(partition, run.after(now), |it| it.leader == state.leader)?;
-        if was_deposed {
-            return self.decide(began, Mode::ClientMissesLeader);
+        if run.waits_for_deposed_leader(wait, partition, now) {
+            self.note_missing_response(wait, now);
+            return self.decide_missed_leader(client, began, now);
         }
         if let Some(mode) = self.decide_link(client, wait.broker.or(state.leader), period, now) {
             return Some(mode);
@@ -388,7 +397,7 @@ impl Story<'_, '_> {
                 if run.rejection_in(wait, now).is_some_and(|hit| hit > began) {
                     return self.decide_rejection(wait, now);
                 }
-                self.decide(began, Mode::ClientMissesLeader)
+                self.decide_missed_leader(client, began, now)
             }
             Response => self.decide_idle_connection(client, wait.broker?, period).or_else(|| {
                 // A request waits behind all that its leader has yet to receive and to replicate.
@@ -403,9 +412,23 @@ impl Story<'_, '_> {
         }
     }
 
+    /// Decides the wait of a client that has not found the leader since its `election`. If it
+    /// cannot reach that leader, finding it would not help.
+    fn decide_missed_leader(&mut self, client: Name, election: usize, now: Time) -> Option<Mode> {
+        let run = self.run;
+        if let Some(leader) = run.leader(self.partition, run.after(now))
+            && let Some(cut) = run.cut_between([client, host(leader)], now)
+        {
+            self.note_steps([election]);
+            return self.decide(cut, Mode::ClientCutOff);
+        }
+        self.decide(election, Mode::ClientMissesLeader)
+    }
+
     /// Adds what a client reports about its wait. The report is left out if the client's process
     /// was paused meanwhile, because the client could not know that.
     pub fn note_wait(&mut self, wait: Wait) {
+        self.waiting_client = Some(wait.client);
         self.when_told(move |story| story.tell_wait(wait));
     }
 

@@ -336,7 +336,7 @@ mode-idle-connection-dropped = idle connection dropped
     .fix = Close idle connections before the network does.
 
 mode-client-cut-off = client cut off
-    .rule = The broker worked, but the network lost or delayed the messages between it and the client.
+    .rule = The network lost or delayed the messages between the client and a broker that it needed.
     .fix = Repair the network. More replicas do not help a client that cannot reach them.
 
 mode-producer-backlog = producer backlog

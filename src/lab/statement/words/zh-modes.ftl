@@ -274,7 +274,7 @@ mode-idle-connection-dropped = 空闲连接被丢弃
     .fix = 在网络丢弃空闲连接之前主动关闭它。
 
 mode-client-cut-off = 客户端网络受阻
-    .rule = Broker 工作正常，但它与客户端之间的报文被网络丢弃或延迟了。
+    .rule = 客户端与它所需的 Broker 之间的报文被网络丢弃或延迟了。
     .fix = 修复网络。客户端连不上时，增加副本也没有用。
 
 mode-producer-backlog = 生产者积压

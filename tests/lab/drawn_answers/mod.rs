@@ -1,6 +1,8 @@
 //! Each test draws scenarios of a kind that once got a wrong answer. The truth follows from how the
 //! case was built, or from the events of its run.
 
+mod waits;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 
