@@ -31,6 +31,7 @@ for = '15s'
 ";
 
 #[derive(Parser)]
+#[command(disable_help_subcommand = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,

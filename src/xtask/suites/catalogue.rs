@@ -139,7 +139,7 @@ const SIMULATOR: &[Suite] = &[
         // RUSTFLAGS replaces `--cfg madsim`, so this is also how users of the library build it.
         steps: &[
             "RUSTFLAGS='-C debug-assertions=on' cargo test --release --quiet --test lab --test cli \
-             --target-dir target/assertions -- --include-ignored \
+             --no-fail-fast --target-dir target/assertions -- --include-ignored \
              --skip experiments:: --skip explore:: --skip planted:: --skip documents::",
         ],
     },
