@@ -1,4 +1,4 @@
-# The failure modes of `mode.rs`. A message is the name of its mode. `seen` says what happened in one run, `rule` what
+# The failure modes of `mode/`. A message is the name of its mode. `seen` says what happened in one run, `rule` what
 # should have protected the record and why it did not, and `fix` what to do about it.
 # A slot such as `$elected-leader` is a field of a verified statement in the story: its kind, and then the field's name.
 # If the story lacks a slot, or the mode has no `seen`, the story's own causes take its place.

@@ -1,0 +1,64 @@
+//! The macro that turns the entries of the catalogue into the type `Mode` and its methods.
+
+macro_rules! modes {
+    ($($mode:ident {
+        $(scenario: $scenario:literal,)?
+        $(defect: $confirmed:expr,)?
+        $(advises: $advises:ident,)?
+        $(prevents: [$($prevents:ident $(+ $with:ident)*),* $(,)?],)?
+        $(does_not: [$($does_not:ident),* $(,)?],)?
+        $(costs: [$($costs:ident),* $(,)?],)?
+        $(words: [$($words:literal),* $(,)?],)?
+    })*) => {
+        /// A failure mode. It prints and is serialized in kebab case.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
+        #[derive(strum::EnumString, strum::IntoStaticStr)]
+        #[serde(rename_all = "kebab-case")]
+        #[strum(serialize_all = "kebab-case")]
+        pub enum Mode { $($mode),* }
+
+        impl Mode {
+            pub const ALL: &[Mode] = &[$(Mode::$mode),*];
+
+            /// The shipped scenario that shows it.
+            pub fn scenario(self) -> Option<&'static str> {
+                match self { $(Mode::$mode => None$(.or(Some($scenario)))?),* }
+            }
+
+            /// `None` unless it is a known defect of Kafka.
+            pub fn defect(self) -> Option<Confirmed> {
+                match self { $(Mode::$mode => None$(.or(Some($confirmed)))?),* }
+            }
+
+            /// The prevention that its general advice recommends, if that is a single one.
+            pub fn advised(self) -> Option<Prevention> {
+                match self { $(Mode::$mode => None$(.or(Some(Prevention::$advises)))?),* }
+            }
+
+            /// The changes that are tried as remedies, the most natural first. Each has one
+            /// prevention, or several that the catalogue joins with `+`.
+            pub fn preventions(self) -> &'static [&'static [Prevention]] {
+                match self {
+                    $(Mode::$mode => &[$($(&[Prevention::$prevents $(, Prevention::$with)*]),*)?]),*
+                }
+            }
+
+            /// The changes that people wrongly expect to prevent it.
+            pub fn false_remedies(self) -> &'static [Prevention] {
+                match self { $(Mode::$mode => &[$($(Prevention::$does_not),*)?]),* }
+            }
+
+            /// The modes that its preventions can bring about in its place.
+            pub fn costs(self) -> &'static [Mode] {
+                match self { $(Mode::$mode => &[$($(Mode::$costs),*)?]),* }
+            }
+
+            /// The symptoms and error names by which people search for it.
+            pub fn search_words(self) -> &'static [&'static str] {
+                match self { $(Mode::$mode => &[$($($words),*)?]),* }
+            }
+        }
+    };
+}
+
+pub(super) use modes;
