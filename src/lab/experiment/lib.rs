@@ -299,8 +299,14 @@ fn untried(report: &JudgedRun, gauge: Gauge, limit: Limit) -> Experiment {
 /// Surveys keep only the expectations that change what counts as harm.
 fn for_surveys(scenario: &Scenario, variant: usize) -> Scenario {
     let mut scenario = with_only(scenario, variant);
-    let kept =
-        [Figure::Stall, Figure::ReadDelay, Figure::Overtaken, Figure::Unknown].map(Figure::name);
+    let kept = [
+        Figure::Stall,
+        Figure::CommitOutage,
+        Figure::ReadDelay,
+        Figure::Overtaken,
+        Figure::Unknown,
+    ]
+    .map(Figure::name);
     scenario.variants[0].expect.retain(|it| kept.contains(&it.metric.as_str()));
     scenario
 }

@@ -152,6 +152,7 @@ either!(Consumer, ExternalConsumer {
         self: &mut Self, now: Time, offsets: Option<Offsets>, is_sync: bool, net: &mut Endpoint
     ) -> Option<CommitId>;
     fn is_committing(self: &Self, id: CommitId) -> bool;
+    fn committing_since(self: &Self) -> Option<Time>;
     fn store(
         self: &mut Self,
         partition: &TopicPartition,

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use faultline_client::{Wait, WaitingPartition};
 use faultline_protocol::TopicPartition;
-use faultline_trace::{Awaited, TraceKind};
+use faultline_timeline::writes::OUTAGE_BEYOND;
+use faultline_trace::{Awaited, MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -31,6 +32,8 @@ struct Client {
     report: Vec<Wait>,
     /// One wait for each partition that has any, with its start, in the order of the partitions.
     open: Vec<(Wait, Time)>,
+    /// The start of a member's oldest pending commit, for which its application need not wait.
+    committing_since: Option<Time>,
 }
 
 impl Waits {
@@ -46,6 +49,7 @@ impl Waits {
             last_report: Vec::new(),
             report: Vec::new(),
             open: Vec::new(),
+            committing_since: None,
         });
         self.clients.last_mut().expect("it was just added")
     }
@@ -110,11 +114,28 @@ impl RunState {
         }
     }
 
+    /// Notes the start of a member's oldest pending commit, after the member has noted its waits.
+    pub(crate) fn note_pending_commit(&mut self, member: Name, since: Option<Time>) {
+        if let Some(client) = self.waits.clients.iter_mut().find(|client| client.name == member) {
+            client.committing_since = since;
+        }
+    }
+
+    /// Records the wait for a commit, if it was long enough to be an outage.
+    pub(crate) fn end_commit_wait(&mut self, now: Time, member: Name, since: Time) {
+        if now.since(since) > OUTAGE_BEYOND {
+            self.push(now, member, TraceKind::Member(MemberEvent::CommitDelayed { since }));
+        }
+    }
+
     /// Ends the waits of all clients.
     pub(crate) fn end_waits(&mut self, now: Time) {
         for index in 0..self.waits.clients.len() {
-            let Client { name, topic, .. } = self.waits.clients[index];
+            let Client { name, topic, committing_since, .. } = self.waits.clients[index];
             self.note_waits(now, name, &topic, |_| {});
+            if let Some(since) = committing_since {
+                self.end_commit_wait(now, name, since);
+            }
         }
         self.waits.is_over = true;
     }

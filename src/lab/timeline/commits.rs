@@ -29,7 +29,8 @@ pub struct CommitOutage {
     pub length: Duration,
     /// The commits that ended with an error. There are none if a commit was only delayed.
     pub failed_commits: u64,
-    /// The time between the last two failures.
+    /// The time between the last two failures. It is cut short if the member ends sooner than that
+    /// after the last one.
     interval: Duration,
 }
 
@@ -118,6 +119,11 @@ impl Commits {
             }
             &TraceKind::Member(MemberEvent::CommitDelayed { since }) => {
                 self.fail(member, since, now);
+            }
+            TraceKind::Member(MemberEvent::Ended { .. }) => {
+                if let Some(outage) = self.failing.get_mut(&member) {
+                    outage.interval = outage.interval.min(now.since(outage.last));
+                }
             }
             _ => {}
         }

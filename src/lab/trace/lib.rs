@@ -366,7 +366,8 @@ pub enum MemberEvent {
     /// The member leaves its group, because its application has not polled within
     /// `max.poll.interval.ms`.
     PollOverdue,
-    /// A commit is about to end, with or without an error, after over a second.
+    /// A commit has taken over a second. It is about to end, with or without an error, or it is
+    /// still pending when its member or the run ends.
     CommitDelayed {
         since: Time,
     },

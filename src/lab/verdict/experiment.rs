@@ -7,7 +7,8 @@ use faultline_explain::{Explanation, Harm};
 use faultline_protocol::defect::Defect;
 use faultline_scenario::Variant;
 use faultline_statement::{Amounts, Fact, Need, Role, Statement, Suspect, Verdict};
-use faultline_timeline::groups::{LATE, tolerated_stall};
+use faultline_timeline::Figure;
+use faultline_timeline::groups::{LATE, tolerated_wait};
 use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -45,7 +46,8 @@ impl Effect {
     pub fn new(variant: &Variant, damage: Harm, seeds: &[Comparison]) -> Effect {
         let floor = match damage {
             Harm::WriteOutage => OUTAGE_BEYOND,
-            Harm::Stall => tolerated_stall(variant),
+            Harm::Stall => tolerated_wait(variant, Figure::Stall),
+            Harm::CommitOutage => tolerated_wait(variant, Figure::CommitOutage),
             Harm::Beyond(bound) => Duration::from_millis(bound.limit + 1),
             Harm::ReadDelay => Duration::from_millis(1),
             _ => LATE,

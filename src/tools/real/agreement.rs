@@ -71,6 +71,10 @@ pub struct Seen {
     undecided: BTreeSet<String>,
     /// The figures above zero for which somebody would keep this run as a witness.
     witnessed: BTreeSet<String>,
+    /// The figures that are errors of commits.
+    commit_errors: BTreeSet<String>,
+    /// Its client has hidden the errors of automatic commits.
+    has_unseen_commits: bool,
 }
 
 impl Seen {
@@ -123,7 +127,13 @@ impl Seen {
             let name = format!("unmet: {}{topic} {}", expectation.metric, expectation.expected);
             seen.set(Kind::Error, name, 1);
         }
-        for (kind, name) in outcome.timeline.failures().iter().filter_map(error_of) {
+
+        seen.has_unseen_commits = outcome.state.has_unseen_commits;
+        for failure in outcome.timeline.failures() {
+            let Some((kind, name)) = error_of(failure) else { continue };
+            if matches!(failure, ClientFailure::Commit(_)) {
+                seen.commit_errors.insert(name.clone());
+            }
             seen.set(kind, name, 1);
         }
 
@@ -337,8 +347,11 @@ pub(crate) fn figures_of_trials(
 ) -> Vec<Figure> {
     let runs = || trials.iter().flat_map(|trial| trial.simulated.iter().chain([&trial.real]));
     let all = runs().flat_map(|seen| &seen.figures);
-    let names: BTreeSet<&(Kind, String)> =
+    let mut names: BTreeSet<&(Kind, String)> =
         all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
+    if runs().any(|seen| seen.has_unseen_commits) {
+        names.retain(|(_, name)| !runs().any(|seen| seen.commit_errors.contains(name)));
+    }
     let is_calm = is_calm(scenario, variant);
 
     let figure = |figure: &(Kind, String)| {
@@ -521,8 +534,13 @@ mod tests {
             faultline_scenario::parse("mine", "", &(CALM.to_owned() + FAULT)).expect("it is valid");
         let name = || BTreeSet::from(["it".to_owned()]);
         let figures_of_it = [((Kind::Error, "it".to_owned()), 1)].into();
-        let broken =
-            Seen { figures: figures_of_it, found: name(), undecided: name(), witnessed: name() };
+        let broken = Seen {
+            figures: figures_of_it,
+            found: name(),
+            undecided: name(),
+            witnessed: name(),
+            ..Seen::default()
+        };
         let whole = Seen::default();
         let excused = Seen { found: name(), ..Seen::default() };
         let result = |model: &Seen, real: &[Seen]| {
@@ -546,6 +564,21 @@ mod tests {
         };
         assert_eq!(result(RETRIED), Some(Agreement::Agrees));
         assert_eq!(result("send ends"), None);
+    }
+
+    #[test]
+    fn errors_of_commits_are_compared_only_if_the_real_client_shows_them() {
+        let scenario = faultline_scenario::parse("mine", "", CALM).expect("it is valid");
+        let mut simulated = Seen::default();
+        simulated.set(Kind::Error, "it", 1);
+        simulated.commit_errors.insert("it".to_owned());
+        let simulated = [simulated];
+
+        for has_unseen_commits in [false, true] {
+            let real = Seen { has_unseen_commits, ..Seen::default() };
+            let compared = figures(&scenario, 0, &simulated, &[real], Tolerance::OF_SEEDS);
+            assert_eq!(compared.is_empty(), has_unseen_commits);
+        }
     }
 
     #[test]

@@ -332,6 +332,11 @@ impl Consumer {
         self.group.as_ref().is_some_and(|group| group.is_committing(id))
     }
 
+    /// Returns the time at which the oldest pending commit was due.
+    pub fn committing_since(&self) -> Option<Time> {
+        self.group.as_ref()?.committing_since()
+    }
+
     /// Returns the rebalance events since the last call. The next poll removes revoked partitions.
     pub fn take_rebalances(&mut self) -> Vec<RebalanceEvent> {
         self.group.as_mut().map(|group| group.application().take_events()).unwrap_or_default()

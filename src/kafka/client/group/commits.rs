@@ -68,7 +68,8 @@ pub struct CommitResult {
     pub is_automatic: bool,
     /// The first attempt failed with a retriable error.
     pub is_retried: bool,
-    /// The time at which the commit was due. A foreign client does not tell it.
+    /// The time at which the commit was due. It is not known for the automatic commits of a
+    /// foreign client.
     pub began_at: Option<Time>,
     pub result: Result<(), CommitError>,
 }
@@ -113,6 +114,10 @@ impl CommitRequestManager {
 
     pub fn is_pending(&self, id: CommitId) -> bool {
         self.pending.iter().any(|commit| commit.id == id)
+    }
+
+    pub fn pending_since(&self) -> Option<Time> {
+        self.pending.iter().map(|commit| commit.began_at).min()
     }
 
     pub fn has_manual_commit(&self) -> bool {

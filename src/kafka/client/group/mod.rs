@@ -179,6 +179,10 @@ impl Group {
         self.commits.is_pending(id)
     }
 
+    pub fn committing_since(&self) -> Option<Time> {
+        self.commits.pending_since()
+    }
+
     pub fn take_commits(&mut self) -> Vec<CommitResult> {
         self.commits.take_results()
     }

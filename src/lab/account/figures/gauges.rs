@@ -97,7 +97,7 @@ pub(super) fn measure(account: &Account<'_>, figures: &Figures) -> BTreeMap<(Vie
         gauges.add_reading(reading);
     }
     if let Some(groups) = &figures.groups {
-        gauges.add_groups(groups, &account.outcome.timeline);
+        gauges.add_groups(groups, account.outcome);
     }
 
     if !account.variant.services().is_empty() {
@@ -194,13 +194,13 @@ impl Gauges {
         }
     }
 
-    fn add_groups(&mut self, groups: &GroupFigures, timeline: &Timeline) {
+    fn add_groups(&mut self, groups: &GroupFigures, outcome: &RunOutcome) {
         let view = View::SOURCE;
         self.set(view, Figure::Rebalancing, groups.rebalancing_ms);
         self.set(view, Figure::CommittedLag, groups.committed_lag);
         self.set(view, Figure::FinalLag, groups.final_lag);
 
-        if timeline.has_tried_to_commit() {
+        if outcome.timeline.has_tried_to_commit() && !outcome.state.has_unseen_commits {
             self.set(view, Figure::FailedCommits, groups.failed_commits);
         }
         if !groups.are_all_shared {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use faultline_judge::Superseded;
 use faultline_timeline::Figure;
-use faultline_timeline::groups::{Consumers, GroupRecord, LATE, Reading, Stall};
+use faultline_timeline::groups::{Consumers, GroupRecord, Reading, Stall, tolerated_wait};
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::order::Overtaken;
 use faultline_world::name::Name;
@@ -156,6 +156,10 @@ impl List<'_> {
 
     /// Lists the longest time in which a member could not commit.
     fn add_commit_outage(&mut self) {
+        if self.outcome.state.has_unseen_commits {
+            return;
+        }
+
         let timeline = &self.outcome.timeline;
         if timeline.has_tried_to_commit() {
             self.measure(View::SOURCE, &[Harm::CommitOutage]);
@@ -164,9 +168,10 @@ impl List<'_> {
         let Some(outage) = timeline.commit_outage() else { return };
         let period = Period { from: outage.first.at, until: outage.first.at + outage.length };
         let scope = Scope::CLUSTER.for_client(Client::Machine(outage.member));
+        let tolerated = tolerated_wait(self.variant, Figure::CommitOutage);
         self.entries.push(Harmed {
             extent: Extent::Waits(vec![(period, Waiter::Commit(outage))]),
-            is_harmful: outage.length.as_millis() > LATE.as_millis(),
+            is_harmful: outage.length.as_millis() > tolerated.as_millis(),
             ..Harmed::new(Harm::CommitOutage, scope)
         });
     }

@@ -92,6 +92,8 @@ pub struct ClusterState {
     /// The servers are Apache Kafka's. Only the rules that are [seen there](Rule::is_seen_on_kafka)
     /// apply, because the others would miss events.
     pub is_real: bool,
+    /// A foreign client commits automatically, and shows only the commits that succeed.
+    pub has_unseen_commits: bool,
     pub(crate) workloads_began: Option<Time>,
     pub(crate) final_read: Option<EventId>,
     /// These two caches spare the events of every record the parsing of a name.

@@ -5,7 +5,6 @@ use faultline_config::GroupProtocol;
 use faultline_judge::state::members::MemberDetail;
 use faultline_protocol::ErrorCode;
 use faultline_protocol::detail::Detail;
-use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_trace::{MemberEvent, TraceKind};
 use faultline_world::Time;
 
@@ -80,8 +79,8 @@ impl MemberProcess {
 
     fn note_commit(&mut self, now: Time, commit: CommitResult) {
         let CommitResult { offsets, result, is_retried, began_at, .. } = commit;
-        if let Some(since) = began_at.filter(|at| now.since(*at) > OUTAGE_BEYOND) {
-            self.life.trace(now, MemberEvent::CommitDelayed { since });
+        if let Some(since) = began_at {
+            self.recorder.state().end_commit_wait(now, self.spec.name, since);
         }
 
         // The coordinator applies the offsets to the current incarnation of the topic, whichever

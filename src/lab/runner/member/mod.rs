@@ -209,6 +209,9 @@ impl MemberProcess {
         let mut state = self.recorder.state();
         state.note(now, self.spec.name, Detail::MemberStarted { group, instance });
         state.subscribed(now, self.process, &partitions, &self.spec.membership.group);
+        if matches!(self.clients, Clients::External(_)) && self.spec.config.enable_auto_commit {
+            state.cluster.has_unseen_commits = true;
+        }
     }
 
     fn step(&mut self, net: &mut Endpoint) {
@@ -252,6 +255,8 @@ impl MemberProcess {
 
         self.note_arrival(now);
         self.life.note_waits(now, &self.spec.topics[0], |waits| self.consumer.waits(waits));
+        let since = if self.life.is_down() { None } else { self.consumer.committing_since() };
+        self.recorder.state().note_pending_commit(self.spec.name, since);
     }
 
     /// Returns whether there is more to do at once.
@@ -605,6 +610,10 @@ impl MemberProcess {
     }
 
     fn exit(&mut self, now: Time) {
+        if let Some(since) = self.consumer.committing_since() {
+            self.recorder.state().end_commit_wait(now, self.spec.name, since);
+        }
+
         self.consumer.kill();
         self.drop_work(now);
         if let Some(writer) = &mut self.writer {

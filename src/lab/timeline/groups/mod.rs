@@ -45,10 +45,10 @@ use crate::{Figure, Moment, Timeline};
 /// failover takes less.
 pub const LATE: Duration = Duration::from_secs(20);
 
-/// The longest stall that is no harm: [`LATE`], unless the scenario's expectations name a shorter
-/// one. A pause of up to [`OUTAGE_BEYOND`] never is.
-pub fn tolerated_stall(variant: &Variant) -> Duration {
-    let named = variant.expect.iter().filter(|it| it.metric == Figure::Stall.name());
+/// The longest stall or commit outage that is no harm: [`LATE`], unless the scenario's expectations
+/// name a shorter one for that `figure`. A pause of up to [`OUTAGE_BEYOND`] never is.
+pub fn tolerated_wait(variant: &Variant, figure: Figure) -> Duration {
+    let named = variant.expect.iter().filter(|it| it.metric == figure.name());
     let least = named.map(|it| Duration::from_millis(it.value)).min();
     least.map_or(LATE, |least| least.clamp(OUTAGE_BEYOND, LATE))
 }
@@ -98,7 +98,7 @@ pub struct Stall {
     /// The stall lasted more than [`LATE`] longer than a member needs for one record.
     #[serde(skip)]
     pub is_long: bool,
-    /// It is long, or longer than the [`tolerated_stall`] that the scenario names.
+    /// It is long, or longer than the [`tolerated_wait`] that the scenario names.
     #[serde(skip)]
     pub is_harmful: bool,
 }

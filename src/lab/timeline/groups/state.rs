@@ -11,11 +11,11 @@ use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Ownership, tolerated_stall};
-use crate::Moment;
+use super::{Ownership, tolerated_wait};
 use crate::deliveries::Delivery;
 use crate::position::Position;
 use crate::records::Record;
+use crate::{Figure, Moment};
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -39,7 +39,7 @@ pub(super) struct Group {
     pub started: Option<Moment>,
     /// The longest time that a member works on one record.
     pub processing: Duration,
-    /// The [`tolerated_stall`].
+    /// The [`tolerated_wait`] for a stall.
     pub tolerated: Duration,
     /// The deliveries that a record gets. Only a share group has it.
     pub delivery_limit: Option<u32>,
@@ -108,7 +108,8 @@ impl Groups {
             let index = match groups.iter().position(|group| *group.name == *membership.group) {
                 Some(index) => index,
                 None => {
-                    groups.push(Group::new(Name::of(&membership.group), tolerated_stall(variant)));
+                    let tolerated = tolerated_wait(variant, Figure::Stall);
+                    groups.push(Group::new(Name::of(&membership.group), tolerated));
                     groups.len() - 1
                 }
             };

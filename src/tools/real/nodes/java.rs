@@ -517,7 +517,8 @@ pub struct Consumer {
     invalid: BTreeMap<TopicPartition, (Offset, ResetReason)>,
     polling: Polling,
     last_commit: u64,
-    committing: BTreeSet<u64>,
+    /// The start of each pending commit of the application, by its id.
+    committing: BTreeMap<u64, Time>,
     is_closed: bool,
     news: News,
 }
@@ -571,7 +572,7 @@ impl Consumer {
             invalid: BTreeMap::new(),
             polling: Polling::No,
             last_commit: 0,
-            committing: BTreeSet::new(),
+            committing: BTreeMap::new(),
             is_closed: false,
             news: News::default(),
         }
@@ -594,7 +595,7 @@ impl Consumer {
         let id = CommitId(self.last_commit);
         let offsets = offsets_of(offsets).collect();
         self.news.commits.push(CommitResult {
-            began_at: None,
+            began_at: self.committing_since(),
             id,
             offsets,
             is_automatic: false,
@@ -670,10 +671,10 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Committed(offsets) => self.note_commit(offsets, Ok(())),
             Reply::CommitEnded(id, offsets, thrown) => {
-                self.committing.remove(&id);
                 if let Some(thrown) = thrown {
                     self.note_commit(offsets, Err(thrown.commit_error()));
                 }
+                self.committing.remove(&id);
             }
             Reply::Closed(()) => self.is_closed = true,
             Reply::Logged(Logged::Invalid(partition, from, reason)) => {
@@ -766,13 +767,13 @@ impl ExternalConsumer for Consumer {
 
     fn commit(
         &mut self,
-        _: Time,
+        now: Time,
         offsets: Option<Offsets>,
         is_sync: bool,
         _: &mut Endpoint,
     ) -> Option<CommitId> {
         self.last_commit += 1;
-        self.committing.insert(self.last_commit);
+        self.committing.insert(self.last_commit, now);
         let arguments = json!([self.last_commit, is_sync, offsets.as_ref().map(offsets_json)]);
         match offsets {
             Some(_) => self.remote.call("commit", arguments),
@@ -793,7 +794,11 @@ impl ExternalConsumer for Consumer {
     }
 
     fn is_committing(&self, id: CommitId) -> bool {
-        self.committing.contains(&id.0)
+        self.committing.contains_key(&id.0)
+    }
+
+    fn committing_since(&self) -> Option<Time> {
+        self.committing.values().min().copied()
     }
 
     fn is_closed(&self) -> bool {
