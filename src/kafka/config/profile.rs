@@ -260,6 +260,11 @@ impl ClientProfile {
         !self.lacks.contains(&key) && (self.separator.is_some() || self.own(key).is_some())
     }
 
+    /// Returns whether the library's option for Java's `key` does not reach its consumers.
+    pub fn is_only_for_producers(&self, key: &str) -> bool {
+        words(&DOCUMENT[self.name], "only-for-producers").any(|listed| listed == key)
+    }
+
     /// Returns whether the library can give this value to the setting that Java calls `key`.
     pub fn allows(&self, key: &str, value: &str) -> bool {
         let is_lacked = |lack: &&str| {

@@ -97,11 +97,32 @@ fn fix_removes(
         if !after.is_like(before) || !survey.is_nearly_gone(before, &after) || !has_fallen {
             return Ok(false);
         }
-        if extent == Extent::WholeMode && gauge.mode.is_some_and(|mode| still_harms(mode, &after)) {
+
+        let has_rest = gauge.mode.is_some_and(|mode| still_harms(mode, &after))
+            || still_waits(fixed, other, before, &after);
+        if extent == Extent::WholeMode && has_rest {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// Whether the `other` mode may still have most of its part of a wait. A wait that has become too
+/// short to be harm has no modes, so the fix must have saved that part in addition to its own.
+fn still_waits(fixed: &Inquiry, other: &Inquiry, before: &Trial, after: &Trial) -> bool {
+    let gauge = other.survey.gauge;
+    if !gauge.harm.is_time() {
+        return false;
+    }
+
+    let length_ms = |trial: &Trial| trial.report.figures.figure(gauge.harm.figure()?);
+    let (Some(before_ms), Some(after_ms)) = (length_ms(before), length_ms(after)) else {
+        return false;
+    };
+
+    let own_ms = before.report.amount_in(gauge.harm, fixed.survey.gauge.mode);
+    let saved_ms = before_ms.saturating_sub(after_ms + own_ms);
+    saved_ms * 2 < gauge.amount(before)
 }
 
 /// Waits do not count, because a short one remains after most fixes.

@@ -1,5 +1,7 @@
 //! Waits that depend on the network, in a cluster of three brokers.
 
+use std::ops::Range;
+
 use faultline_report::{Harm, Mode, tab};
 
 use super::{Case, MEMBER, cases, play};
@@ -30,6 +32,11 @@ impl Case {
         );
     }
 
+    /// Takes the topic off broker 1, which stays the coordinator.
+    fn spare_topic(&mut self) {
+        self.text = self.text.replace("[[1, 2, 3]]", "[[2, 3]]");
+    }
+
     /// The producer soon finds a new leader, so the member always has records to read.
     fn steady_load(&mut self) -> &mut Case {
         self.producer("t", 60).with("rate = 2");
@@ -38,6 +45,13 @@ impl Case {
         self.setting("socket.connection.setup.timeout.ms", 500);
         self.setting("socket.connection.setup.timeout.max.ms", 500);
         self.member("t")
+    }
+
+    /// Separates a client from some brokers. It begins half a second before a [`Case::fault`].
+    fn cut(&mut self, client: &str, brokers: &str, seconds: Range<u64>) {
+        let Range { start, end } = seconds;
+        self.with(&format!("[[fault]]\ndo = 'partition'\ngroups = [['{client}'], ['{brokers}']]"));
+        self.with(&format!("at = '{start}s'\nfor = '{}s'", end - start));
     }
 }
 
@@ -88,6 +102,244 @@ fn a_member_that_has_missed_the_leader_gets_the_timeout_of_its_own_library() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_recommended_timeout_is_longer_than_any_member_lets_a_fetch_wait() {
+    for mut case in cases(2, 6) {
+        let held_ms = case.draw(5_000..8_000);
+        let healed = case.draw(38..44);
+
+        // The producer's timeout could be shortened too, and both get the same value.
+        case.three_brokers(1);
+        case.producer("t", 60).with("rate = 2").setting("request.timeout.ms", 6_000);
+        case.member("t");
+        if case.alternate(&[false, true]) {
+            case.with("[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'other'");
+        }
+        case.setting("fetch.max.wait.ms", held_ms);
+        case.fault("isolate", "broker(1)", 9..healed);
+        case.expect("*", "stall = '< 15s'");
+
+        let played = play(&case.text).investigated();
+        let mut timeouts_ms: Vec<u64> = Vec::new();
+        for remedy in played.run.remedies.iter().filter(|it| it.effect.damage == Harm::Stall) {
+            let words = remedy.change.split([' ', ',']);
+            let values = words.filter_map(|word| word.strip_prefix("request.timeout.ms="));
+            timeouts_ms.extend(values.map(|value| value.parse::<u64>().unwrap()));
+        }
+        played.assert(timeouts_ms.iter().min().is_some_and(|shortest| *shortest > held_ms));
+    }
+}
+
+#[test]
+fn a_cut_that_does_not_prolong_a_wait_is_not_its_reason() {
+    for mut case in cases(6, 60) {
+        let action = case.alternate(&["isolate", "pause", "power-loss"]);
+        let brokers = case.alternate(&["broker(2)", "brokers"]);
+        let cut = case.draw(11..16)..case.draw(25..36);
+
+        // The member's fetch from broker 1 times out at 39 s, with the cut and without it.
+        case.three_brokers(1);
+        case.steady_load();
+        case.fault(action, "broker(1)", 9..45);
+        case.cut(MEMBER, brokers, cut);
+
+        let played = play(&case.text);
+        let amount = |mode| played.run.amount_in(Harm::Stall, Some(mode));
+        played.assert(amount(Mode::ClientMissesLeader) > 20_000);
+    }
+}
+
+#[test]
+fn a_cut_that_does_not_prolong_the_search_for_a_coordinator_is_not_its_reason() {
+    for mut case in cases(3, 30) {
+        let action = case.alternate(&["isolate", "pause", "power-loss"]);
+        let cut = case.draw(11..16)..case.draw(25..36);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.steady_load().with("commit = 'after'");
+        case.fault(action, "coordinator(t)", 9..45);
+        case.cut(MEMBER, "brokers", cut);
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+    }
+}
+
+#[test]
+fn only_a_cut_can_hide_that_a_process_has_ended() {
+    for mut case in cases(4, 40) {
+        let action = case.alternate(&["crash", "controlled-shutdown"]);
+        let healed = case.draw(31..37);
+
+        // Without the cut, the broker's machine would reset the connections at once.
+        case.three_brokers(1);
+        case.steady_load();
+        case.fault(action, "broker(1)", 10..50);
+        case.cut(MEMBER, "brokers", 9..healed);
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::ClientCutOff));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_timeout_that_cannot_reach_the_waiting_client_is_not_tried() {
+    let members = [
+        "commit = 'after'\nclient = 'franz-go'",
+        "commit = 'transaction'\noutput = 'o'\n[[topic]]\nname = 'o'\nreplicas = [[2, 3]]",
+    ];
+    for mut case in cases(2, 4) {
+        let member = case.alternate(&members);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.producer("t", 60).with("rate = 2");
+        case.member("t").with(member);
+        case.fault("power-loss", "broker(1)", 9..45);
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+        played.assert(!played.answer().contains("request.timeout.ms="));
+    }
+}
+
+#[test]
+fn a_commit_outage_beyond_its_limit_is_explained_however_short_it_is() {
+    for mut case in cases(2, 20) {
+        let ended = case.draw(10..20);
+
+        case.topic("t", 1);
+        case.producer("t", 25).with("rate = 1");
+        case.member("t").with("commit = 'after'");
+        case.fault("reject-client", MEMBER, 5..ended);
+        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+        case.expect("*", "commit-outage = '< 3s'");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(Mode::RequestRejected));
+
+        // The limit also holds on the other seeds, so the fault is proved to be needed.
+        played.assert(played.answer().contains("Needs Fault 1"));
+    }
+}
+
+#[test]
+fn a_member_that_is_cut_off_together_with_the_old_leader_has_not_missed_the_new_one() {
+    for mut case in cases(2, 20) {
+        let healed = case.draw(32..50);
+
+        case.three_brokers(1);
+        case.steady_load().with("rack = 'a'");
+        case.fault("isolate", "rack(a)", 9..healed);
+
+        let played = play(&case.text);
+        played.assert(played.why() == Some(Mode::ClientCutOff));
+    }
+}
+
+#[test]
+fn a_group_lacks_a_coordinator_only_until_a_new_one_is_elected() {
+    for mut case in cases(6, 60) {
+        let action = case.alternate(&["isolate", "pause", "power-loss"]);
+        let protocol = case.alternate(&["classic", "consumer"]);
+        let commit = case.choose(&["automatic", "after"]);
+        let healed = case.draw(32..50);
+        let is_cut_off = case.choose(&[false, false, true]);
+
+        case.three_brokers(1);
+        if commit == "after" {
+            // Such a member commits only while it gets records, so its leader must stay.
+            case.spare_topic();
+        }
+        case.steady_load().with(&format!("commit = '{commit}'"));
+        case.with(&format!("config.'group.protocol' = '{protocol}'"));
+        case.fault(action, "coordinator(t)", 9..healed);
+        if is_cut_off {
+            case.fault("isolate", MEMBER, 10..healed + 2);
+        }
+
+        // The broker's session expires within four seconds.
+        let played = play(&case.text);
+        for harm in [Harm::Stall, Harm::Late, Harm::CommitOutage] {
+            played.assert(played.run.amount_in(harm, Some(Mode::NoCoordinator)) < 5_000);
+        }
+
+        let mode = if is_cut_off { Mode::ClientCutOff } else { Mode::CoordinatorFoundLate };
+        let amount = |harm| played.run.amount_in(harm, Some(mode));
+        played.assert(amount(Harm::CommitOutage).max(amount(Harm::Stall)) > 15_000);
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_wait_for_an_election_does_not_follow_from_the_wait_after_it() {
+    for mut case in cases(2, 6) {
+        let library = case.alternate(&["java", "franz-go"]);
+        let action = case.alternate(&["power-loss", "isolate", "pause"]);
+        let session_ms = case.draw(3_800..4_000);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.text = case.text.replace("ms' = 3000", &format!("ms' = {session_ms}"));
+        case.steady_load().with(&format!("commit = 'after'\nclient = '{library}'"));
+        case.fault(action, "coordinator(t)", 9..45);
+
+        let played = play(&case.text).investigated();
+        played.assert(played.answer().contains("no coordinator"));
+        played.assert(!played.answer().contains("It follows from"));
+        played.assert(played.run.remedies.iter().all(|it| !it.change.contains("replication")));
+    }
+}
+
+#[test]
+fn a_commit_that_is_pending_when_its_member_crashes_counts_as_an_outage() {
+    for mut case in cases(4, 20) {
+        let commit = case.alternate(&["automatic", "after"]);
+        let restart = case.alternate(&["", "", "back-after = '20s'", "back-after = '20s'"]);
+        let crashed = case.draw(32..38);
+
+        case.topic("t", 1);
+        case.producer("t", 20).with("rate = 1");
+        case.member("t").with(&format!("commit = '{commit}'")).processing_ms(900);
+        case.setting("auto.commit.interval.ms", 500);
+        case.with(&format!("end = 'crash'\nend-at = '{crashed}s'")).with(restart);
+        case.fault("isolate", MEMBER, 9..40);
+
+        // The outage begins with a failure, long before the crash.
+        case.fault("reject-client", MEMBER, 8..9);
+        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+
+        let played = play(&case.text);
+        let outage_ms = played.run.figures.total(Harm::CommitOutage).amount;
+        played.assert(outage_ms.abs_diff((crashed - 9) * 1_000) < 2_000);
+    }
+}
+
+#[test]
+fn a_pause_after_a_commit_has_failed_for_good_is_a_stall_and_no_commit_outage() {
+    for mut case in cases(2, 20) {
+        let paused = case.draw(28..32);
+        let resumed = paused + case.draw(32..38);
+
+        case.topic("t", 1);
+        case.producer("t", 40).with("rate = 1");
+        case.member("t").with("commit = 'after'").processing_ms(900);
+        case.fault("pause", MEMBER, paused..resumed);
+        case.fault("reject-client", MEMBER, 5..paused);
+        case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
+
+        let played = play(&case.text);
+        let outage_ms = played.run.figures.total(Harm::CommitOutage).amount;
+        played.assert(outage_ms.abs_diff((paused - 5) * 1_000) < 2_000);
+        played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::ClientPaused)) < 1_000);
+        played.assert(played.run.amount_in(Harm::Stall, Some(Mode::RequestRejected)) == 0);
+        played.assert(played.why() == Some(Mode::ClientPaused));
+    }
+}
+
+#[test]
 fn a_client_that_can_reach_no_broker_has_not_missed_the_leader() {
     for mut case in cases(6, 60) {
         let client = case.alternate(&[MEMBER, PRODUCER]);
@@ -102,8 +354,7 @@ fn a_client_that_can_reach_no_broker_has_not_missed_the_leader() {
         if case.choose(&[false, true]) {
             case.fault("isolate", client, 9..healed);
         } else {
-            case.with("[[fault]]\ndo = 'partition'\nat = '9s'");
-            case.with(&format!("groups = [['{client}'], ['brokers']]\nfor = '{}s'", healed - 9));
+            case.cut(client, "brokers", 9..healed);
         }
 
         let played = play(&case.text);
@@ -114,20 +365,24 @@ fn a_client_that_can_reach_no_broker_has_not_missed_the_leader() {
 
 #[test]
 fn a_member_that_is_cut_off_from_its_follower_has_not_missed_the_leader() {
-    let mut cut_off = 0;
-    for mut case in cases(2, 20) {
-        let healed = case.draw(28..36);
+    for mut case in cases(4, 20) {
+        let healed = case.draw(32..38);
         let (rack, follower) = case.alternate(&[("b", "broker(2)"), ("c", "broker(3)")]);
 
         case.three_brokers(1);
         case.steady_load().with(&format!("config.'client.rack' = '{rack}'"));
-        case.fault("isolate", follower, 9..healed);
+
+        // The member waits either for its first connection to the follower, or for a fetch.
+        let began = case.alternate(&[0, 0, 9, 9]);
+        case.cut(MEMBER, follower, began..healed);
+        if began > 0 && case.choose(&[false, true]) {
+            case.fault("isolate", follower, began + 2..healed);
+        }
 
         let played = play(&case.text);
         played.assert(played.run.amount_in(Harm::Stall, Some(Mode::ClientMissesLeader)) == 0);
-        cut_off += played.run.amount_in(Harm::Stall, Some(Mode::ClientCutOff));
+        played.assert(played.run.amount_in(Harm::Stall, Some(Mode::ClientCutOff)) > 0);
     }
-    assert!(cut_off > 0, "no member has waited for its follower");
 }
 
 #[test]

@@ -258,18 +258,17 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             .but("broker-pause"),
         ]),
         ShorterRequestTimeout => Rows(vec![
-            row(Producer, "request.timeout.ms", |it| below(5, it.producer()?.request_timeout))
-                .but("slow-broker"),
+            row(Producer, "request.timeout.ms", |it| {
+                below(it.short_request_timeout_seconds(), it.producer()?.request_timeout)
+            })
+            .but("slow-broker"),
             row(Consumer, "request.timeout.ms", |it| {
-                // The option of these libraries limits only the requests of producers.
-                let lacks_option = matches!(it.member?.client()?.name, "franz-go" | "kafka-go");
-                if lacks_option || !it.group_has_missed_leader() {
+                let consumer = it.consumer()?;
+                let lacks_option = consumer.client.is_only_for_producers("request.timeout.ms");
+                if lacks_option || !it.group_has_missed_election() {
                     return None;
                 }
-
-                // A broker may hold a fetch for `fetch.max.wait.ms`, which must not time out.
-                let consumer = it.consumer()?;
-                below(consumer.fetch_max_wait.as_secs() + 5, consumer.request_timeout)
+                below(it.short_request_timeout_seconds(), consumer.request_timeout)
             })
             .but("slow-broker"),
         ]),
@@ -279,11 +278,17 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             })
             .but("isr-shrinks"),
         ]),
-        ShorterSocketConnectionSetupTimeout => {
-            Rows(vec![row(Producer, "socket.connection.setup.timeout.ms", |it| {
+        ShorterSocketConnectionSetupTimeout => Rows(vec![
+            row(Producer, "socket.connection.setup.timeout.ms", |it| {
                 below(2, it.producer()?.socket_connection_setup_timeout)
-            })])
-        }
+            }),
+            row(Consumer, "socket.connection.setup.timeout.ms", |it| {
+                if !it.group_has_missed_election() {
+                    return None;
+                }
+                below(2, it.consumer()?.socket_connection_setup_timeout)
+            }),
+        ]),
         ShorterConnectionsMaxIdle => {
             Rows(vec![row(Producer, "connections.max.idle.ms", |it| it.below_idle_limit())])
         }

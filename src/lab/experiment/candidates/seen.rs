@@ -86,10 +86,24 @@ impl<'a> Seen<'a> {
         Some(!self.producer()?.enable_idempotence || was_seen)
     }
 
-    /// Whether a group has waited for a client to find the leader.
-    pub fn group_has_missed_leader(&self) -> bool {
-        let amount = |harm| self.run.amount_in(harm, Some(Mode::ClientMissesLeader));
-        amount(Harm::Stall) + amount(Harm::Late) > 0
+    /// Whether a group has waited for a client to find a new leader or a new coordinator.
+    pub fn group_has_missed_election(&self) -> bool {
+        self.run.modes.iter().any(|it| {
+            matches!(it.harm, Harm::Stall | Harm::Late | Harm::CommitOutage)
+                && matches!(it.mode, Some(Mode::ClientMissesLeader | Mode::CoordinatorFoundLate))
+        })
+    }
+
+    /// One value of `request.timeout.ms` for all clients that get it. A broker may hold a member's
+    /// fetch for `fetch.max.wait.ms`, which must not time out.
+    pub fn short_request_timeout_seconds(&self) -> u64 {
+        const RESPONSE_SECONDS: u64 = 5;
+
+        let consumers = self.variant.workloads.iter().filter_map(Workload::consumer_config);
+        match consumers.map(|config| config.fetch_max_wait).max() {
+            Some(held) if self.group_has_missed_election() => held.as_secs() + RESPONSE_SECONDS,
+            _ => RESPONSE_SECONDS,
+        }
     }
 
     pub fn transactional(&self) -> Option<&ProducerConfig> {

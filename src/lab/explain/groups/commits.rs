@@ -122,7 +122,13 @@ impl Story<'_, '_> {
         if !is_held_up && let Some(mode) = self.decide_rejected_commit(member, since..at, error) {
             return Some(mode);
         }
-        self.decide_eviction(eviction?, member)
+        if let Some(eviction) = eviction {
+            return self.decide_eviction(eviction, member);
+        }
+
+        // The search for a coordinator also counts until the member tries again.
+        let (found, _) = run.last_discovery(member, at).filter(|(found, _)| *found > tried)?;
+        self.decide_coordinator(member, CoordinatorOf::Group, period, run.trace[found].at)
     }
 
     /// Decides why one commit failed. Only a mode that leads to its error can fit.

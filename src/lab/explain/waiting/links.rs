@@ -11,7 +11,7 @@ use faultline_world::name::Name;
 use faultline_world::sim::{Hold, Place};
 use itertools::Itertools as _;
 
-use super::{ROUTINE, Wait, siblings};
+use super::{ROUND_TRIP, ROUTINE, Wait, siblings};
 use crate::Run;
 use crate::run::host;
 use crate::story::Story;
@@ -54,7 +54,7 @@ impl Run<'_> {
 
     /// The start of the last fault that separates two machines at one moment. A hold shows such a
     /// fault only if one of them has sent something to the other.
-    pub(super) fn cut_between(&self, ends: [Name; 2], now: Time) -> Option<usize> {
+    fn cut_between(&self, ends: [Name; 2], now: Time) -> Option<usize> {
         use NetworkAction::{Heal, Isolate, Partition};
         let present = self.after(now);
 
@@ -81,6 +81,41 @@ impl Run<'_> {
             }
         }
         None
+    }
+
+    /// The start of a fault that separates a waiting client from the `leader` that it has yet to
+    /// find. A cut does not count if the client goes on waiting after it, for another reason.
+    pub(super) fn cut_that_prolongs(
+        &self,
+        wait: Wait,
+        leader: BrokerId,
+        now: Time,
+    ) -> Option<usize> {
+        let cut_at = |broker, time| self.cut_between([wait.client, host(broker)], time);
+        let cut = cut_at(leader, now)?;
+        let Some(awaited) = wait.broker else { return Some(cut) };
+
+        let near_end = Period::before(wait.period.until, ROUND_TRIP).from.max(now);
+        if cut_at(leader, near_end).is_some() {
+            return Some(cut);
+        }
+
+        // A wait also outlasts the cut that has caused it, until a retransmission or a timeout.
+        let blocks_response = cut_at(awaited, now).is_some();
+        let stays_silent = self.is_silent_to(wait.client, awaited, near_end);
+        if blocks_response && !stays_silent { Some(cut) } else { None }
+    }
+
+    /// Whether a client gets neither a response nor an error from a broker. If only the process has
+    /// ended, its machine resets the connection.
+    pub(super) fn is_silent_to(&self, client: Name, broker: BrokerId, now: Time) -> bool {
+        let broker = host(broker);
+        let lacks_power = self
+            .down_since(broker, self.after(now))
+            .is_some_and(|at| self.trace[at].what == TraceKind::Stopped { power_lost: true });
+        lacks_power
+            || self.is_held_up(broker, now)
+            || self.cut_between([client, broker], now).is_some()
     }
 
     /// Whether the event `hit` has dropped a message between two machines, or still delays one.

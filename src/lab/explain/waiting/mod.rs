@@ -1,9 +1,10 @@
 //! The modes of waits. Each moment gets one, from what the client waited for and from the state of
 //! its partition. The first fact that holds decides.
 //!
-//! This module starts from the client. `partitions` looks at the brokers, and `links` at the
-//! network.
+//! This module starts from the client. `partitions` and `coordinators` look at the brokers, and
+//! `links` at the network.
 
+mod coordinators;
 mod links;
 mod partitions;
 
@@ -121,7 +122,11 @@ impl Run<'_> {
         let leads_at = |time| self.leader(partition, self.after(time)) == Some(broker);
 
         // A consumer can also fetch from a follower on purpose (KIP-392).
-        let is_meant_for_leader = wait.awaited != Awaited::Fetch || leads_at(wait.period.from);
+        let is_meant_for_leader = if wait.awaited == Awaited::Fetch {
+            leads_at(wait.period.from)
+        } else {
+            self.states(partition, self.after(now)).iter().any(|it| it.leader == Some(broker))
+        };
         is_meant_for_leader && !leads_at(now)
     }
 
@@ -377,7 +382,7 @@ impl Story<'_, '_> {
         let began = run.since(partition, run.after(now), |it| it.leader == state.leader)?;
         if run.waits_for_deposed_leader(wait, partition, now) {
             self.note_missing_response(wait, now);
-            return self.decide_missed_leader(client, began, now);
+            return self.decide_missed_leader(wait, began, now);
         }
         if let Some(mode) = self.decide_link(client, wait.broker.or(state.leader), period, now) {
             return Some(mode);
@@ -392,12 +397,14 @@ impl Story<'_, '_> {
         }
 
         match wait.awaited {
+            // The client connects to a follower on purpose, so the leader does not matter.
+            Connection if !asks_leader => None,
             Leader | Connection | Metadata => {
                 // A rejection from before the election does not explain a search for this leader.
                 if run.rejection_in(wait, now).is_some_and(|hit| hit > began) {
                     return self.decide_rejection(wait, now);
                 }
-                self.decide_missed_leader(client, began, now)
+                self.decide_missed_leader(wait, began, now)
             }
             Response => self.decide_idle_connection(client, wait.broker?, period).or_else(|| {
                 // A request waits behind all that its leader has yet to receive and to replicate.
@@ -414,10 +421,10 @@ impl Story<'_, '_> {
 
     /// Decides the wait of a client that has not found the leader since its `election`. If it
     /// cannot reach that leader, finding it would not help.
-    fn decide_missed_leader(&mut self, client: Name, election: usize, now: Time) -> Option<Mode> {
+    fn decide_missed_leader(&mut self, wait: Wait, election: usize, now: Time) -> Option<Mode> {
         let run = self.run;
         if let Some(leader) = run.leader(self.partition, run.after(now))
-            && let Some(cut) = run.cut_between([client, host(leader)], now)
+            && let Some(cut) = run.cut_that_prolongs(wait, leader, now)
         {
             self.note_steps([election]);
             return self.decide(cut, Mode::ClientCutOff);

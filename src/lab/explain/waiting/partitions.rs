@@ -1,15 +1,11 @@
-//! Why a partition or a coordinator serves nobody: it has no leader, too few replicas in sync, or a
-//! slow broker.
+//! Why a partition serves nobody: it has no leader, too few replicas in sync, or a slow broker.
 
 use faultline_account::Period;
-use faultline_protocol::coordinators::{
-    OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_TOPIC, partition_for,
-};
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, LogEvent, Observation, QuorumEvent,
 };
 use faultline_protocol::{BrokerId, Offset, topic_of};
-use faultline_scenario::Workload;
 use faultline_statement::{Fact, Mode, Role};
 use faultline_timeline::leaders::Leadership;
 use faultline_timeline::logs::{Change, Holding, holders};
@@ -18,7 +14,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
-use super::{CoordinatorOf, Needs, ROUND_TRIP, ROUTINE};
+use super::{Needs, ROUND_TRIP, ROUTINE};
 use crate::Run;
 use crate::run::{ALL, host};
 use crate::settings::Owner;
@@ -33,7 +29,7 @@ impl Run<'_> {
     }
 
     /// The last stop or disk failure of a machine before an event, unless it has started again.
-    fn down_since(&self, machine: Name, before: usize) -> Option<usize> {
+    pub(super) fn down_since(&self, machine: Name, before: usize) -> Option<usize> {
         let (at, what) = self.lives(machine, before).next()?;
         if *what == TraceKind::Started { None } else { Some(at) }
     }
@@ -433,86 +429,5 @@ impl Story<'_, '_> {
         );
         self.set_decisive(state.from.event);
         Some(Mode::WaitingForFollower)
-    }
-
-    /// Decides why the coordinator of a client's group or transactions does not serve it.
-    pub fn decide_coordinator(
-        &mut self,
-        client: Name,
-        coordinator: CoordinatorOf,
-        period: Period,
-        now: Time,
-    ) -> Option<Mode> {
-        let run = self.run;
-        let config = &run.variant.cluster.config;
-        let (topic, partitions, setting, key) = match coordinator {
-            CoordinatorOf::Transactions => (
-                TRANSACTION_TOPIC,
-                config.transactions.topic_num_partitions,
-                "transaction.state.log.replication.factor",
-                run.workload(client).and_then(Workload::transactional_id).map(Name::from),
-            ),
-            CoordinatorOf::Group => (
-                OFFSETS_TOPIC,
-                config.groups.offsets_topic_num_partitions,
-                "offsets.topic.replication.factor",
-                run.group_of(client),
-            ),
-        };
-
-        let partition = Name::from(format!("{topic}-{}", partition_for(&key?, partitions)));
-        let Some(state) = run.state(partition, run.after(now)) else {
-            let at = run.topic_rejection(topic)?;
-            self.note_setting(Owner::Cluster, setting, at);
-            return self.decide(at, Mode::InternalTopicMissing);
-        };
-
-        let outage = self.decide_unavailable(partition, now, Needs::Isr);
-        if outage.is_none() {
-            if let Some(mode) = self.decide_link(client, state.leader, period, now) {
-                return Some(mode);
-            }
-
-            let has_late_follower = self.note_late_follower(state, period, now);
-            if !has_late_follower {
-                // The client may still be waiting for a coordinator that has moved.
-                let moved = run
-                    .since(partition, run.after(now), |it| it.leader_epoch == state.leader_epoch)?;
-                let was_elsewhere =
-                    run.state(partition, moved).is_some_and(|it| it.leader != state.leader);
-                let is_recent = run.trace[moved].at + config.broker_session_timeout >= period.from;
-                if !was_elsewhere || !is_recent {
-                    return None;
-                }
-                self.follow(moved);
-            }
-        }
-
-        self.mention(Owner::Cluster, setting);
-        Some(Mode::NoCoordinator)
-    }
-
-    /// Adds the fault that delays a follower of a coordinator, and returns whether there is one.
-    /// The timeline has no logs of coordinators, so only a fault shows that a follower is late.
-    fn note_late_follower(&mut self, state: &Leadership, period: Period, now: Time) -> bool {
-        let run = self.run;
-        for &follower in state.isr.iter().filter(|broker| Some(**broker) != state.leader) {
-            let machine = host(follower);
-            if let Some(stop) = run.down_since(machine, run.after(now)) {
-                self.follow(stop);
-                return true;
-            }
-            if run.is_held_up(machine, now) {
-                self.note_hold(machine, now);
-                return true;
-            }
-
-            let Some(leader) = state.leader else { continue };
-            let link_trouble = self.decide_link(host(leader), Some(follower), period, now);
-            if link_trouble.is_some() {
-                return true;
-            }
-        }
-        false
     }
 }

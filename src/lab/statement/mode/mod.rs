@@ -479,6 +479,7 @@ modes! {
     }
     ClientMissesLeader {
         scenario: "half-open-connection",
+        advises: ShorterRequestTimeout,
         prevents: [
             ShorterRequestTimeout, ShorterSocketConnectionSetupTimeout, NewBootstrap,
             LongerReconnectBackoff, DefaultMetadataMaxAge, DefaultReconnectBackoff,
@@ -571,6 +572,15 @@ modes! {
             "COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR", "Group coordinator is unavailable",
             "__consumer_offsets", "consumer hangs",
         ],
+    }
+    CoordinatorFoundLate {
+        scenario: "coordinator-loses-power",
+        advises: ShorterRequestTimeout,
+        prevents: [
+            ShorterRequestTimeout, ShorterSocketConnectionSetupTimeout, ShorterSessionTimeout,
+        ],
+        does_not: [ThreeReplicas],
+        words: ["commitSync hangs", "offset commit timed out", "coordinator failover"],
     }
     RecordBlocksPartition {
         scenario: "poison-record-crashes",

@@ -325,8 +325,8 @@ mode-slow-leader = slow leader
         too.
 
 mode-client-misses-leader = the client missed the leader
-    .rule = The partition had a working leader, but a client finds a new leader or a new address only after its own
-        timeout.
+    .rule = The partition had a working leader, but a client gives up on another broker or an old address only after its
+        own timeout.
     .fix = Shorten the client's timeouts, and let it return to its bootstrap servers.
 
 mode-idle-connection-dropped = idle connection dropped
@@ -380,7 +380,12 @@ mode-internal-topic-missing = internal topic missing
 mode-no-coordinator = no coordinator
     .rule = A coordinator is the leader of one partition of an internal topic. Its clients wait while that partition
         does not work, however many replicas their own topic has.
-    .fix = Give the internal topics three replicas.
+    .fix = Give the internal topics three replicas. If they have three, stop brokers cleanly, or shorten
+        broker.session.timeout.ms.
+
+mode-coordinator-found-late = coordinator found late
+    .rule = The coordinator was working again, but clients and other brokers find it only after a timeout or a backoff.
+    .fix = Shorten the client's request timeout.
 
 mode-record-blocks-partition = a record blocks its partition
     .seen = {$processing-failed-machine} could not process offset {$processing-failed-offset} of

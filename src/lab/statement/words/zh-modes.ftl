@@ -265,7 +265,7 @@ mode-slow-leader = Leader 响应慢
     .fix = 修复该 Broker。在 acks=all 下只迁走 Leader 还不够，因为其他 Leader 也要等它。
 
 mode-client-misses-leader = 客户端找不到 Leader
-    .rule = 分区已有可用的 Leader，但客户端要等自己超时之后才会发现新的 Leader 或地址。
+    .rule = 分区已有可用的 Leader，但客户端要等自己超时之后才会放弃其他 Broker 或旧地址。
     .fix = 缩短客户端的超时，并允许它重新使用 bootstrap 地址。
 
 mode-idle-connection-dropped = 空闲连接被丢弃
@@ -314,7 +314,11 @@ mode-internal-topic-missing = 内部 Topic 缺失
 
 mode-no-coordinator = 没有协调器
     .rule = 协调器是内部 Topic 某个分区的 Leader。该分区不可用时，无论业务 Topic 有多少副本，客户端都只能等待。
-    .fix = 给内部 Topic 配置三个副本。
+    .fix = 给内部 Topic 配置三个副本。如果已有三个，就正常关闭 Broker，或缩短 broker.session.timeout.ms。
+
+mode-coordinator-found-late = 发现协调器太晚
+    .rule = 协调器已经恢复工作，但客户端和其他 Broker 要等超时或退避结束之后才会发现它。
+    .fix = 缩短客户端的请求超时。
 
 mode-record-blocks-partition = 一条消息阻塞分区
     .seen = {$processing-failed-machine} 无法处理 {$processing-failed-partition} 的 offset {$processing-failed-offset}，也没有越过它。
