@@ -580,6 +580,7 @@ modes! {
             ShorterRequestTimeout, ShorterSocketConnectionSetupTimeout, ShorterSessionTimeout,
         ],
         does_not: [ThreeReplicas],
+        costs: [SessionExpired],
         words: ["commitSync hangs", "offset commit timed out", "coordinator failover"],
     }
     RecordBlocksPartition {
