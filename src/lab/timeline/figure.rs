@@ -191,6 +191,11 @@ impl Figure {
             | Latency | ReadDelay | Reordered | Stalled | Late | Rto | Throughput => true,
         }
     }
+
+    /// Whether it can be measured only if the members show their failed commits.
+    pub fn is_of_commit_failures(self) -> bool {
+        matches!(self, Figure::CommitOutage | Figure::FailedCommits)
+    }
 }
 
 #[cfg(test)]

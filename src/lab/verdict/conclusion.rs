@@ -240,7 +240,9 @@ impl Facts<'_> {
         for expectation in &self.account.variant.expect {
             let is_seen = self.account.servers == Servers::Model
                 || faultline_judge::is_seen_on_kafka(&expectation.metric);
-            if is_seen {
+            let is_hidden_by_client = self.account.outcome.state.has_unseen_commits
+                && expectation.metric.parse().is_ok_and(Figure::is_of_commit_failures);
+            if is_seen && !is_hidden_by_client {
                 observed.push(expectation.clone());
             } else {
                 not_observed.push(expectation.metric.clone());

@@ -71,7 +71,7 @@ pub struct Seen {
     undecided: BTreeSet<String>,
     /// The figures above zero for which somebody would keep this run as a witness.
     witnessed: BTreeSet<String>,
-    /// The figures that are errors of commits.
+    /// The figures that are errors of commits, or unmet expectations about those.
     commit_errors: BTreeSet<String>,
     /// Its client has hidden the errors of automatic commits.
     has_unseen_commits: bool,
@@ -125,6 +125,9 @@ impl Seen {
             let topic =
                 expectation.topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default();
             let name = format!("unmet: {}{topic} {}", expectation.metric, expectation.expected);
+            if expectation.figure.is_some_and(faultline_timeline::Figure::is_of_commit_failures) {
+                seen.commit_errors.insert(name.clone());
+            }
             seen.set(Kind::Error, name, 1);
         }
 
