@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::catalogue::is_key_of_brokers;
 use super::{
     Acks, BrokerConfig, ConfigError, ConsumerConfig, GroupCoordinatorConfig, GroupProtocol,
     ProducerConfig, Trait,
@@ -34,8 +35,12 @@ impl BrokerConfig {
     pub fn of_group(&self, own: &BTreeMap<String, String>) -> GroupCoordinatorConfig {
         let mut config = self.clone();
         for (key, value) in own {
-            // The keys of streams groups are only stored.
-            config.set(&format!("group.{key}"), value).ok();
+            // Some keys exist only for groups. Their errors would each cost a search for a similar
+            // name, and this runs often.
+            let key = format!("group.{key}");
+            if is_key_of_brokers(&key) {
+                config.set(&key, value).ok();
+            }
         }
         config.groups.share.set_own(own);
         config.groups

@@ -184,6 +184,11 @@ pub fn canonical_name(scope: Scope, key: &str) -> &str {
     }
 }
 
+/// Returns whether this is the main name of a modelled key of brokers.
+pub(super) fn is_key_of_brokers(name: &str) -> bool {
+    BROKER.iter().any(|key| key.name == name)
+}
+
 /// The names of the modelled keys of producers and consumers.
 pub(super) fn client_keys() -> impl Iterator<Item = &'static str> {
     PRODUCER.iter().map(|key| key.name).chain(CONSUMER.iter().map(|key| key.name))
