@@ -135,7 +135,7 @@ impl Story<'_, '_> {
         if let Some(wait) = wait
             && let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now)
         {
-            self.note_wait(wait.since(period.from));
+            self.note_wait(wait.during(period));
             return Some(mode);
         }
         if run.workload(reader)?.reads_committed()

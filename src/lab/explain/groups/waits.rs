@@ -178,7 +178,7 @@ impl Story<'_, '_> {
             return Some(Mode::ClientPaused);
         }
 
-        self.note_wait(wait.since(period.from));
+        self.note_wait(wait.during(period));
         match wait.awaited {
             Awaited::Resume => Some(Mode::ConsumerNotRunning),
             Awaited::Restart | Awaited::Seek => self.decide_unowned(vec![member], now),

@@ -63,13 +63,14 @@ pub(crate) struct Wait {
 }
 
 impl Wait {
-    /// The part of this wait that belongs to a delay which began at `start`.
+    /// The part of this wait that belongs to a `delay`.
     ///
     /// A healthy client nearly always has some request in flight, and reports all of that time as
-    /// one wait. Before `start`, those requests were answered.
-    pub fn since(mut self, start: Time) -> Self {
+    /// one wait. Before and after the delay, those requests were answered.
+    pub fn during(mut self, delay: Period) -> Self {
         if matches!(self.awaited, Awaited::Fetch | Awaited::Response) {
-            self.period.from = self.period.from.max(start);
+            self.period.from = self.period.from.max(delay.from);
+            self.period.until = self.period.until.min(delay.until);
         }
         self
     }
@@ -248,7 +249,7 @@ impl Story<'_, '_> {
             .decide_client_wait(wait, needs, now)
             .or_else(|| self.decide_indirect_wait(wait, needs, now))
             .or_else(|| self.decide_rejection(wait, now));
-        self.note_wait(wait.since(period.from));
+        self.note_wait(wait.during(period));
         mode
     }
 
