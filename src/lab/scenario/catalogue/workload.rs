@@ -272,7 +272,8 @@ keys! {
         => |client| client.member()?.window;
     /// writes a record to this topic for each one that it processes, one transaction for each poll.
     /// The work on later records of a poll counts against the `transaction.timeout.ms` in its
-    /// `config`. Needs `commit = "transaction"` or `commit = "after"`
+    /// `config`. Its other settings, such as `request.timeout.ms`, reach only its consumer: the
+    /// producer keeps Java's defaults. Needs `commit = "transaction"` or `commit = "after"`
     "output" for Members: Text, Means("none"), like "invoices" => |client| client.member()?.output;
     /// the name of your own program, which takes this workload's place in a test
     /// ([library.md](../guides/library.md))

@@ -385,7 +385,7 @@ mode-no-coordinator = no coordinator
 
 mode-coordinator-found-late = coordinator found late
     .rule = The coordinator was working again, but clients and other brokers find it only after a timeout or a backoff.
-    .fix = Shorten the client's request timeout.
+    .fix = Shorten the client's request timeout. In a transaction, that client is the producer.
 
 mode-record-blocks-partition = a record blocks its partition
     .seen = {$processing-failed-machine} could not process offset {$processing-failed-offset} of

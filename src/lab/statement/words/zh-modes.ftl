@@ -318,7 +318,7 @@ mode-no-coordinator = 没有协调器
 
 mode-coordinator-found-late = 发现协调器太晚
     .rule = 协调器已经恢复工作，但客户端和其他 Broker 要等超时或退避结束之后才会发现它。
-    .fix = 缩短客户端的请求超时。
+    .fix = 缩短客户端的请求超时。在事务中，这个客户端是生产者。
 
 mode-record-blocks-partition = 一条消息阻塞分区
     .seen = {$processing-failed-machine} 无法处理 {$processing-failed-partition} 的 offset {$processing-failed-offset}，也没有越过它。
