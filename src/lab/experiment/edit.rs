@@ -1,7 +1,7 @@
 //! Applies a change to the text of a scenario, as its author would. The reader of scenarios then
 //! checks the result, and settles the defaults that depend on the changed key.
 
-use faultline_config::{ClientProfile, Scope, canonical_name};
+use faultline_config::{ClientProfile, Scope, canonical_name, scopes_of};
 use faultline_scenario::{Role, Scenario, Sharing, Variant, Workload};
 use faultline_verdict::Text;
 use itertools::Itertools as _;
@@ -81,9 +81,14 @@ impl Change {
 
     /// `acks=all and replication.factor=3`. A client's key has the name that its library gives it.
     pub fn name(&self, variant: &Variant) -> Text {
-        let edits = self.edits.iter().map(|edit| edit.name(variant));
-        let parts = self.procedure.iter().map(Procedure::name).chain(edits).dedup();
-        Text::joined(&parts.collect_vec(), "and")
+        let edits = self.edits.iter().flat_map(|edit| edit.spellings(variant));
+        let mut parts = Vec::new();
+        for part in self.procedure.iter().map(Procedure::name).chain(edits) {
+            if !parts.contains(&part) {
+                parts.push(part);
+            }
+        }
+        Text::joined(&parts, "and")
     }
 
     pub fn caveats(&self, variant: &Variant) -> Vec<&'static str> {
@@ -94,6 +99,20 @@ impl Change {
             .chain(self.procedure.iter().map(Procedure::caveat))
             .dedup()
             .collect()
+    }
+
+    /// Whether it sets a key that all clients have, but not in every client of this workload. The
+    /// name of the change does not show that.
+    pub fn misses(&self, workload: &Workload) -> bool {
+        // A scenario cannot give such a key to the producer of a member's `output`.
+        let has_output = workload.membership().is_some_and(|member| member.output.is_some());
+        let gets = |key: &str| {
+            workload.client().is_some_and(|library| library.has(key))
+                && self.edits.iter().any(|edit| edit.key == key && edit.is_meant_for(workload))
+        };
+
+        let mut shared = self.edits.iter().filter(|edit| edit.has_shared_key());
+        shared.any(|edit| has_output || !gets(&edit.key))
     }
 
     /// The changed topics, or nothing if the change concerns all.
@@ -222,23 +241,31 @@ impl Edit {
         self.key.contains('.') || ["retries", "acks"].contains(&self.key.as_str())
     }
 
-    /// `key=value`, as the user would write it.
-    fn name(&self, variant: &Variant) -> Text {
+    /// Whether it gives clients a key that both producers and consumers have.
+    fn has_shared_key(&self) -> bool {
+        let scopes = scopes_of(&self.key);
+        matches!(self.place, Place::Producer | Place::Consumer)
+            && scopes.contains(&Scope::Producer)
+            && scopes.contains(&Scope::Consumer)
+    }
+
+    /// `key=value`, as the user would write it for each library whose clients it changes.
+    fn spellings(&self, variant: &Variant) -> Vec<Text> {
         let Edit { key, value, .. } = self;
         if self.place == Place::Mirror {
-            return Text::verbatim(format!("mirror.{key}={value}"));
+            return vec![Text::verbatim(format!("mirror.{key}={value}"))];
         }
         if self.place == Place::Remote {
-            return Text::say("change-on-target", json!({ "key": key, "value": value }));
+            return vec![Text::say("change-on-target", json!({ "key": key, "value": value }))];
         }
 
         let spellings = self.clients(variant).map(|client| client.spell(key, value));
         let spellings = spellings.sorted().dedup().map(Text::verbatim).collect_vec();
         if spellings.is_empty() || !self.is_property() {
             let key = key.replace("replication-factor", "replication.factor");
-            return Text::verbatim(format!("{key}={value}"));
+            return vec![Text::verbatim(format!("{key}={value}"))];
         }
-        Text::joined(&spellings, "and")
+        spellings
     }
 
     /// The libraries of the clients whose setting this changes.
@@ -246,23 +273,24 @@ impl Edit {
         &'a self,
         variant: &'a Variant,
     ) -> impl Iterator<Item = &'static ClientProfile> + 'a {
-        let is_changed = |workload: &&Workload| {
-            let place = match workload.role {
-                Role::Producer { .. } => Place::Producer,
-                Role::Consumer { .. } | Role::GroupMember { .. } | Role::ShareMember { .. } => {
-                    Place::Consumer
-                }
-                Role::Program { .. } | Role::Command { .. } | Role::Companion { .. } => {
-                    return false;
-                }
-            };
-            let [own, _] = workload.entries(None);
-            place == self.place
-                && workload.membership().is_none_or(|member| self.concerns(&member.group))
-                && self.topics.iter().any(|topic| workload.uses(topic))
-                && own.get(self.key.as_str()) != Some(&self.value)
+        variant.workloads.iter().filter(|it| self.is_meant_for(it)).filter_map(Workload::client)
+    }
+
+    /// Whether it asks for a new value in this workload.
+    fn is_meant_for(&self, workload: &Workload) -> bool {
+        let place = match workload.role {
+            Role::Producer { .. } => Place::Producer,
+            Role::Consumer { .. } | Role::GroupMember { .. } | Role::ShareMember { .. } => {
+                Place::Consumer
+            }
+            Role::Program { .. } | Role::Command { .. } | Role::Companion { .. } => return false,
         };
-        variant.workloads.iter().filter(is_changed).filter_map(Workload::client)
+
+        let [own, _] = workload.entries(None);
+        place == self.place
+            && workload.membership().is_none_or(|member| self.concerns(&member.group))
+            && self.topics.iter().any(|topic| workload.uses(topic))
+            && own.get(self.key.as_str()) != Some(&self.value)
     }
 
     pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {

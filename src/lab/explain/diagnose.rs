@@ -69,6 +69,8 @@ pub struct Diagnosis<'r, 'a> {
     /// Milliseconds of a wait, and otherwise records or cases.
     pub amount: u64,
     pub partition: Option<Name>,
+    /// Who has waited longest, if the harm is a wait. It is a group if the member is not known.
+    pub waiter: Option<Client>,
     cluster: Side,
     /// One for each record. It is `None` where the offset is not known.
     offsets: Vec<Option<i64>>,
@@ -102,6 +104,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
             mode,
             amount: entry.amount(),
             partition: entry.scope.partition(),
+            waiter: None,
             cluster: entry.scope.cluster,
             offsets: Vec::new(),
             order: entry.records().first().map(|record| record.order),
@@ -126,6 +129,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
             mode,
             amount: offsets.len() as u64,
             partition: Some(story.partition),
+            waiter: None,
             cluster: story.explanation.cluster,
             offsets,
             order: None,
@@ -303,6 +307,14 @@ fn diagnose_waits<'r, 'a>(
         let share = (period.length() * MOMENTS).as_nanos().div_ceil(whole.as_nanos().max(1));
         let count = share.max(1) as u32;
         let start_ms = |slice: u32| (period.length() * slice / count).as_millis() as u64;
+        let harmed = match waiter {
+            Waiter::Producer(outage) => Some(Client::Machine(outage.producer)),
+            Waiter::Group { .. }
+            | Waiter::Record(_)
+            | Waiter::Reader
+            | Waiter::Commit(_)
+            | Waiter::Failover { .. } => entry.scope.client,
+        };
 
         for (slice, now) in (0..).zip(period.moments(count)) {
             let mut story = match waiter {
@@ -315,8 +327,13 @@ fn diagnose_waits<'r, 'a>(
             };
             let mode = story.decide_moment(entry, period, waiter, now);
             let amount = start_ms(slice + 1) - start_ms(slice);
+            let client = story.waiting_client.map(Client::Machine).or(harmed);
             let of_client = slices.entry(story.waiting_client).or_default();
-            of_client.push(Diagnosis { amount, ..Diagnosis::drafted(story, mode, Vec::new()) });
+            of_client.push(Diagnosis {
+                amount,
+                waiter: client,
+                ..Diagnosis::drafted(story, mode, Vec::new())
+            });
         }
     }
 

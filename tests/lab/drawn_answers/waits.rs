@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use faultline_report::{Harm, Mode, tab};
+use faultline_statement::Fact;
 
-use super::{Case, MEMBER, cases, play};
+use super::{Case, MEMBER, Played, cases, play};
 
 const PRODUCER: &str = "client(producer-1)";
 
@@ -47,11 +48,23 @@ impl Case {
         self.member("t")
     }
 
+    /// Adds a second group that reads `t`.
+    fn other_group(&mut self) -> &mut Case {
+        self.with("[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'other'")
+    }
+
     /// Separates a client from some brokers. It begins half a second before a [`Case::fault`].
     fn cut(&mut self, client: &str, brokers: &str, seconds: Range<u64>) {
         let Range { start, end } = seconds;
         self.with(&format!("[[fault]]\ndo = 'partition'\ngroups = [['{client}'], ['{brokers}']]"));
         self.with(&format!("at = '{start}s'\nfor = '{}s'", end - start));
+    }
+}
+
+impl Played {
+    /// Whether the answer lists a change with this text as useless against the first harm.
+    fn has_tried_in_vain(&self, text: &str) -> bool {
+        self.run.experiments[0].in_vain.iter().any(|change| change.contains(text))
     }
 }
 
@@ -113,7 +126,7 @@ fn a_recommended_timeout_is_longer_than_any_member_lets_a_fetch_wait() {
         case.producer("t", 60).with("rate = 2").setting("request.timeout.ms", 6_000);
         case.member("t");
         if case.alternate(&[false, true]) {
-            case.with("[[workload]]\nkind = 'consume'\ntopic = 't'\ngroup = 'other'");
+            case.other_group();
         }
         case.setting("fetch.max.wait.ms", held_ms);
         case.fault("isolate", "broker(1)", 9..healed);
@@ -185,23 +198,215 @@ fn only_a_cut_can_hide_that_a_process_has_ended() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_timeout_that_cannot_reach_the_waiting_client_is_not_tried() {
+fn a_timeout_that_cannot_reach_the_waiting_client_is_not_tried_in_vain() {
     let members = [
         "commit = 'after'\nclient = 'franz-go'",
         "commit = 'transaction'\noutput = 'o'\n[[topic]]\nname = 'o'\nreplicas = [[2, 3]]",
     ];
-    for mut case in cases(2, 4) {
+    for mut case in cases(6, 12) {
         let member = case.alternate(&members);
+        let healed = case.draw(45..50);
 
         case.three_brokers(1);
         case.spare_topic();
         case.producer("t", 60).with("rate = 2");
         case.member("t").with(member);
-        case.fault("power-loss", "broker(1)", 9..45);
+        case.fault("power-loss", "broker(1)", 9..healed);
+
+        // The timeout does reach this group. It stalls too if it waits for its commits.
+        if let Some(commit) = case.alternate(&[None, Some("automatic"), Some("after")]) {
+            case.other_group().with(&format!("commit = '{commit}'"));
+        }
 
         let played = play(&case.text).investigated();
         played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
         played.assert(!played.answer().contains("request.timeout.ms="));
+        played.assert(played.answer().contains("Shorten the client's request timeout"));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_producers_timeout_proves_nothing_about_failing_commits() {
+    for mut case in cases(3, 12) {
+        let library = case.alternate(&["franz-go", "kafka-go", "franz-go"]);
+        let commit = case.alternate(&["after", "after", "automatic"]);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.producer("t", 60).with("rate = 2");
+        case.member("t").with(&format!("commit = '{commit}'\nclient = '{library}'"));
+        if case.alternate(&[false, true]) {
+            case.other_group();
+        }
+        case.fault("power-loss", "broker(1)", 9..50);
+        case.expect("*", "commit-outage = '< 10s'");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.run.experiments[0].damage == Harm::CommitOutage);
+        played.assert(!played.run.experiments[0].refutes_advice);
+        played.assert(!played.has_tried_in_vain("request.timeout.ms="));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_amounts_of_a_cost_show_its_rise() {
+    let mut costs = 0;
+    for mut case in cases(3, 6) {
+        // On a few seeds, this producer keeps reconnecting to the old leader. A change that
+        // prevents that can lower the mean outage, although it raises the outage on most seeds.
+        case.three_brokers(1);
+        case.producer("t", 130).with("rate = 2");
+        case.setting("request.timeout.ms", 6_000).setting("metadata.max.age.ms", 1_000);
+        case.member("t").with("client = 'kafkajs'");
+        case.text = case.text.replace("ms' = 3000", "ms' = 9000");
+        case.fault("isolate", "broker(1)", 9..65);
+        case.expect("*", "processing-delay = '< 15s'");
+
+        let played = play(&case.text).investigated();
+        for cost in played.run.remedies.iter().flat_map(|remedy| &remedy.costs) {
+            played.assert(cost.after > cost.before);
+            costs += 1;
+        }
+    }
+    assert!(costs > 0, "no case has a remedy with a cost");
+}
+
+#[test]
+fn the_wait_for_a_fetch_ends_with_the_stall_that_it_explains() {
+    for mut case in cases(3, 30) {
+        let healed = case.draw(18..24);
+
+        // The connection survives the cut, and the member goes on fetching over it.
+        case.three_brokers(1);
+        case.steady_load();
+        case.fault("isolate", MEMBER, 9..healed);
+        case.expect("*", "stall = '< 5s'");
+
+        let played = play(&case.text);
+        let story = played.run.first_story().expect("the member has stalled");
+        let waited_ms = story.statements.iter().find_map(|it| match it.fact {
+            Fact::Waited { total_ms, .. } => Some(total_ms),
+            _ => None,
+        });
+        let stall_ms = played.run.figures.total(Harm::Stall).amount;
+        played.assert(waited_ms.is_some_and(|waited_ms| waited_ms.abs_diff(stall_ms) < 100));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_producers_timeout_proves_nothing_about_the_wait_of_a_reader() {
+    let readers = [
+        ("", "read-delay", Harm::ReadDelay),
+        ("group = 'g'\nclient = 'franz-go'", "processing-delay", Harm::Late),
+        ("group = 'g'\nclient = 'kafka-go'", "stall", Harm::Stall),
+    ];
+    for mut case in cases(3, 9) {
+        let (reader, figure, harm) = case.alternate(&readers);
+        let healed = case.draw(45..50);
+
+        case.three_brokers(1);
+        case.producer("t", 60).with("rate = 2").setting("metadata.max.age.ms", 1_000);
+        case.setting("request.timeout.ms", 8_000).setting("reconnect.backoff.ms", 2_000);
+        if harm == Harm::ReadDelay {
+            // Only runs with transactions have this figure.
+            case.producer("t", 1).with("transaction = 1\nconfig.'transactional.id' = 'job'");
+        }
+        case.with("[[workload]]\nkind = 'consume'\ntopic = 't'").with(reader);
+        case.fault("isolate", "broker(1)", 9..healed);
+        case.expect("*", &format!("{figure} = '< 10s'"));
+
+        let played = play(&case.text).investigated();
+        played.assert(played.run.experiments[0].damage == harm);
+        played.assert(!played.has_tried_in_vain("request.timeout.ms="));
+
+        // The reader has this value already, so only the producer would change.
+        played.assert(!played.has_tried_in_vain("metadata.max.age.ms=300000"));
+
+        // A producer that waits longer leaves less to read, which does not help the reader.
+        played.assert(!played.answer().contains("request.timeout.ms=30000"));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_timeout_that_reaches_the_waiting_client_can_be_in_vain() {
+    for mut case in cases(2, 6) {
+        let library = case.alternate(&["java", "franz-go"]);
+        let healed = case.draw(30..36);
+
+        case.three_brokers(1);
+        case.producer("t", 60).with("rate = 2");
+        case.member("t").with(&format!("client = '{library}'"));
+        case.fault("isolate", PRODUCER, 9..healed);
+        case.expect("*", "write-outage = '< 10s'");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.has_tried_in_vain("request.timeout.ms="));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_change_for_several_libraries_is_one_item_that_names_each_option_once() {
+    for mut case in cases(1, 4) {
+        let action = case.alternate(&["power-loss", "isolate"]);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.producer("t", 60).with("rate = 2");
+        case.member("t").with("commit = 'after'\nclient = 'franz-go'");
+        case.other_group();
+        case.fault(action, "broker(1)", 9..45);
+
+        let played = play(&case.text).investigated();
+        let item = "in vain: socket.connection.setup.timeout.ms=2000 and DialTimeout=2s; ";
+        played.assert(played.answer().contains(item));
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_member_that_connects_to_a_dead_broker_gets_a_shorter_connection_timeout() {
+    for mut case in cases(1, 4) {
+        let away = case.draw(1..3);
+
+        // The member returns before the controller has noticed the failure.
+        case.three_brokers(1);
+        case.spare_topic();
+        case.steady_load().with("commit = 'after'");
+        case.setting("socket.connection.setup.timeout.ms", 25_000);
+        case.with(&format!("end = 'stop'\nend-at = '9s'\nback-after = '{away}s'"));
+        case.fault("power-loss", "broker(1)", 9..50);
+        case.expect("*", "stall = '< 15s'");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+        played.assert(played.answer().contains("socket.connection.setup.timeout.ms=2000: "));
+    }
+}
+
+#[test]
+fn a_transaction_lacks_a_coordinator_only_until_a_new_one_is_elected() {
+    for mut case in cases(6, 30) {
+        let action = case.alternate(&["isolate", "pause", "power-loss"]);
+
+        // The failure comes within a transaction, so that the producer waits for the coordinator,
+        // or between two, so that the leader does.
+        let records = case.alternate(&[1, 3]);
+
+        case.three_brokers(1);
+        case.spare_topic();
+        case.producer("t", 30).with(&format!("rate = 1\ntransaction = {records}"));
+        case.with("config.'transactional.id' = 'job'");
+        case.fault(action, "coordinator(job)", 9..50);
+
+        let played = play(&case.text);
+        let amount = |mode| played.run.amount_in(Harm::WriteOutage, Some(mode));
+        played.assert(amount(Mode::NoCoordinator) < 5_000);
+        played.assert(amount(Mode::CoordinatorFoundLate) > 15_000);
     }
 }
 

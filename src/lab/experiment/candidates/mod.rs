@@ -242,13 +242,10 @@ impl<'a> Candidates<'a> {
     }
 
     fn can_help(&self, row: &Row) -> bool {
-        let is_timeout =
-            matches!(row.key, "request.timeout.ms" | "socket.connection.setup.timeout.ms");
-        if is_timeout && self.misses_waiting_members(row.key) {
-            return false;
-        }
-
-        let is_producer_key = is_timeout || row.key == "metadata.max.age.ms";
+        let is_producer_key = matches!(
+            row.key,
+            "request.timeout.ms" | "socket.connection.setup.timeout.ms" | "metadata.max.age.ms"
+        );
         match row.place {
             // Producers have the same key, so an answer would seem to have tried theirs.
             Place::Consumer if is_producer_key && self.harms_producers() => false,
@@ -260,22 +257,6 @@ impl<'a> Candidates<'a> {
                 !matches!(self.harm, Harm::MirrorDuplicated | Harm::MirrorAborted)
             }
         }
-    }
-
-    /// Whether members wait for a timeout that `key` cannot change. A trial would change only other
-    /// clients, and would seem to show that the timeout does not matter.
-    fn misses_waiting_members(&self, key: &str) -> bool {
-        if !matches!(self.harm, Harm::Stall | Harm::CommitOutage) {
-            return false;
-        }
-
-        let awaits_coordinator = self.survey.gauge.mode == Some(Mode::CoordinatorFoundLate);
-        let mut members = self.variant.workloads.iter().filter(|it| it.membership().is_some());
-        members.all(|member| {
-            // The producer of a member's `output` always has Java's timeouts.
-            let waits_in_producer = awaits_coordinator && member.transactional_id().is_some();
-            waits_in_producer || member.client().is_some_and(|it| it.is_only_for_producers(key))
-        })
     }
 
     fn harms_producers(&self) -> bool {

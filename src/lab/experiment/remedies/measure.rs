@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use faultline_account::Client;
 use faultline_explain::Harm;
-use faultline_scenario::{Action, ProcessAction, Role, Variant};
+use faultline_scenario::{Action, ProcessAction, Role, Variant, Workload};
 use faultline_statement::Mode;
 use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_verdict::{Comparison, Effect, Figure, Remedy, RemedyKind};
@@ -20,7 +21,10 @@ pub enum Tested {
     InVain,
     /// It has saved a quarter or more, but not half. That is neither a remedy nor in vain.
     TooWeak,
-    /// It helps only because the load ends.
+    /// A client that did not get the change still waits. So the trial does not show whether the
+    /// same change would help on that client.
+    MissesWaitingClient,
+    /// It helps only because the load ends, or because readers get their records later.
     Postpones,
     /// It removes the harm only because of the exact record that the file lets fail.
     Dodges,
@@ -62,6 +66,9 @@ pub fn measure(
 
         moved.extend(gauge.moved(before, &after).into_iter().filter_map(|(mode, _)| mode));
         if let Some(failure) = shortfall(survey, before, &after) {
+            if misses_waiting_client(change, lab.variant(), gauge, &after) {
+                return Ok(Tested::MissesWaitingClient);
+            }
             return Ok(failure);
         }
         if nth == 0 && only_postpones(lab, gauge, &plan)? {
@@ -92,6 +99,10 @@ pub fn measure(
     }
 
     let costs = costs(variant, gauge.harm, &pairs);
+    if moves_wait_to_producers(&effect, &costs) {
+        return Ok(Tested::Postpones);
+    }
+
     let is_fix = Guarantee::weakened(variant, &plan.scenario.variants[0]).is_empty()
         && costs.iter().all(|cost| is_fair_price(cost.damage, gauge.harm));
     Ok(Tested::Helps(Box::new(Remedy {
@@ -107,6 +118,40 @@ pub fn measure(
         caveats: change.caveats(variant),
         scenario: edited,
     })))
+}
+
+/// Whether the wait that is left `after` a change is that of a client which did not get it. This
+/// need not be the client that waited longest before.
+fn misses_waiting_client(change: &Change, variant: &Variant, gauge: Gauge, after: &Trial) -> bool {
+    // The wait may have moved to another mode.
+    let mut parts = after.report.modes.iter().filter(|part| part.harm == gauge.harm);
+    let largest = parts.clone().max_by_key(|part| part.amount);
+    let tested = parts.find(|part| part.mode == gauge.mode);
+
+    let mut waiters = largest.into_iter().chain(tested).filter_map(|part| part.waiter);
+    waiters.any(|waiter| {
+        let mut workloads = variant.workloads.iter();
+        workloads.any(|workload| belongs_to(workload, waiter) && change.misses(workload))
+    })
+}
+
+fn belongs_to(workload: &Workload, client: Client) -> bool {
+    match client {
+        Client::Machine(name) | Client::Program(name) => workload.name == *name,
+        Client::Group(group) => workload.membership().is_some_and(|it| it.group == *group),
+    }
+}
+
+/// Whether readers wait less only because the records reach the log later. That is assumed if the
+/// write outage rises by more than half of what they save.
+fn moves_wait_to_producers(effect: &Effect, costs: &[Effect]) -> bool {
+    if !matches!(effect.damage, Harm::Stall | Harm::ReadDelay) {
+        return false;
+    }
+
+    let saved = effect.before.saturating_sub(effect.after);
+    let outage = costs.iter().find(|cost| cost.damage == Harm::WriteOutage);
+    outage.is_some_and(|outage| outage.after.saturating_sub(outage.before) * 2 > saved)
 }
 
 /// Whether a change saves sends by letting them wait in a queue that grows as long as the load
@@ -245,10 +290,21 @@ fn costs(variant: &Variant, remedied: Harm, pairs: &[Pair]) -> Vec<Effect> {
                 before: pair.before.report.figures.total(harm).amount,
                 after: pair.after.report.figures.total(harm).amount,
             });
-            costs.push(Effect::new(variant, harm, &Vec::from_iter(totals)));
+            costs.push(Effect::new(variant, harm, &showing_rise(totals.collect())));
         }
     }
     costs
+}
+
+/// The seeds by which a cost is stated. One large fall can hide a rise on most seeds in their
+/// mean. In that case, only the seeds with a rise are kept.
+fn showing_rise(mut seeds: Vec<Comparison>) -> Vec<Comparison> {
+    let before: u64 = seeds.iter().map(|seed| seed.before).sum();
+    let after: u64 = seeds.iter().map(|seed| seed.after).sum();
+    if after <= before {
+        seeds.retain(|seed| seed.after > seed.before);
+    }
+    seeds
 }
 
 /// Whether some damage rose by more than a quarter on most seeds. Lost records count on a

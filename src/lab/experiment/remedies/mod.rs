@@ -178,7 +178,9 @@ impl Search<'_, '_> {
                     self.note_in_vain(change);
                     self.note_next_obstacle(change);
                 }
-                Ok(Tested::TooWeak) => self.note_next_obstacle(change),
+                Ok(Tested::TooWeak | Tested::MissesWaitingClient) => {
+                    self.note_next_obstacle(change)
+                }
                 Ok(Tested::Postpones | Tested::Dodges | Tested::NotPossible) => {}
                 Err(Spent) => note_untried(self.lab, self.experiment, change),
             }

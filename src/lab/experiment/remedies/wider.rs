@@ -122,7 +122,11 @@ impl Search<'_, '_> {
                 }
             }
             Tested::InVain => self.experiment.others_in_vain += 1,
-            Tested::TooWeak | Tested::Postpones | Tested::Dodges | Tested::NotPossible => {}
+            Tested::TooWeak
+            | Tested::MissesWaitingClient
+            | Tested::Postpones
+            | Tested::Dodges
+            | Tested::NotPossible => {}
         }
         Ok(None)
     }

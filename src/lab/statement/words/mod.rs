@@ -255,6 +255,8 @@ impl Language {
                 match (name, &items[..]) {
                     ("isr" | "replicas", _) => format!("[{}]", items.join(", ")),
                     ("caveats", _) | (_, [] | [_]) => self.paragraph(items),
+                    // One change can have several parts, which are joined with "and".
+                    ("tried", _) => items.join(&self.plain("semicolon")),
                     (_, [all @ .., last]) => {
                         all.join(self.choose(", ", "、")) + self.choose(" and ", "、") + last
                     }
