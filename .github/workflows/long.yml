@@ -12,8 +12,8 @@ permissions:
 
 env:
   RUSTUP_TOOLCHAIN: "1.95"
-  # Nobody waits for this workflow, so the experiments take every scenario.
-  FAULTLINE_STRIDE: "1"
+  # Nobody waits for this workflow, so it takes the full sweeps and not a sample.
+  FAULTLINE_LONG: all
 
 jobs:
   subject:

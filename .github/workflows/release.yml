@@ -112,7 +112,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target wasm32-unknown-unknown
       - run: cargo rustc -p faultline-teach --lib --crate-type cdylib --profile web --target wasm32-unknown-unknown
-      - run: cargo xtask site --out target/site
+      - run: cargo xtask-release site --out target/site
       - uses: actions/upload-pages-artifact@v4
         with:
           path: target/site

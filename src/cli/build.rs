@@ -47,15 +47,27 @@ fn main() -> io::Result<()> {
     fs::write(Path::new(&out).join("documents.rs"), format!("&[\n{}]", documents(&docs, &docs)?))
 }
 
-/// Hashes the names and contents of all files below `path`, except hidden ones.
+/// Hashes the names and contents of all files below `path`, except hidden ones and unit tests.
 fn hash(path: &Path, hasher: &mut DefaultHasher) -> io::Result<()> {
     if path.is_dir() {
         let mut entries = sorted(path)?;
-        entries.retain(|entry| !stem(entry).starts_with('.'));
+        entries.retain(|entry| !stem(entry).starts_with('.') && !is_test(entry));
         return entries.iter().try_for_each(|entry| hash(entry, hasher));
     }
-    (path, fs::read(path)?).hash(hasher);
+
+    // Clippy ensures that a module of tests ends its file.
+    let bytes = fs::read(path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let code = text.split_once("\n#[cfg(test)]\nmod tests {").map_or(&*text, |(code, _)| code);
+    (path, code).hash(hasher);
     Ok(())
+}
+
+/// Whether only unit tests use this file or folder. `exclude` in the top manifest has these names
+/// too.
+fn is_test(path: &Path) -> bool {
+    let name = stem(path);
+    ["tests", "testdata", "snapshots"].contains(&name.as_str()) || name.ends_with("_tests")
 }
 
 /// Returns a line of Rust for each document below `path`, with its path below `docs` and its text.

@@ -80,6 +80,13 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is src/xtask")
 }
 
+/// Returns the profile in which this program was built. The suites test the programs of that one.
+fn profile() -> &'static str {
+    let program = std::env::current_exe().ok();
+    let folder = program.as_deref().and_then(Path::parent).and_then(Path::file_name);
+    if folder.is_some_and(|folder| folder == "work") { "work" } else { "release" }
+}
+
 /// Reads the scenarios that the program contains, which are all of `scenarios/`.
 fn shipped() -> anyhow::Result<Shipped> {
     let leak = |part: Option<&OsStr>| -> &'static str {

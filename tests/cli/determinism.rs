@@ -2,7 +2,7 @@
 //! and once here, alone and on our own loop. Both runs must have the same events. The run here also
 //! gets all other checks that every scenario needs.
 //!
-//! The suite `determinism` takes all scenarios, and `.ci/run` a sample.
+//! The full sweep takes all scenarios, and the other levels a sample.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,16 +12,12 @@ use faultline_fuzz::second_opinion;
 use faultline_report::{Detail, JudgedRun, LINES_MAX, Look, Verdict, human};
 use faultline_runner::run::{Executor, RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::{is_long, sample, spread_sample, sweep};
 use serde_json::{Value, json};
 
 fn files() -> Vec<PathBuf> {
     let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
-    find_files(&[dir])
-        .expect("scenarios/ holds scenarios")
-        .into_iter()
-        .step_by(sweep(20, 1))
-        .collect()
+    spread_sample(20, find_files(&[dir]).expect("scenarios/ holds scenarios"))
 }
 
 fn read(file: &Path) -> Scenario {
@@ -122,7 +118,7 @@ fn assert_fits_a_screen(reports: &[JudgedRun]) {
 fn one_run_repeated_in_a_busy_process_is_the_same_every_time() {
     let scenario = &read(&files()[0]);
     let first = run_one(scenario, 0, 7, RunOptions::default());
-    for _ in 0..sweep(5, 30) {
+    for _ in sample(5, 0..30) {
         let again = run_one(scenario, 0, 7, RunOptions::default());
         assert_eq!(again.digest, first.digest);
         assert_eq!(again.trace, first.trace);

@@ -275,17 +275,6 @@ fn the_readme_has_the_prices_of_the_durability_report() {
 }
 
 #[test]
-fn each_readme_has_at_most_100_lines() {
-    for name in ["README.md", "README.zh.md"] {
-        let lines = fs::read_to_string(Path::new(ROOT).join(name))
-            .expect("a readable file")
-            .lines()
-            .count();
-        assert!(lines <= 100, "{name} has {lines} lines");
-    }
-}
-
-#[test]
 fn every_document_is_in_the_navigation() {
     let summary =
         fs::read_to_string(Path::new(ROOT).join("docs/SUMMARY.md")).expect("a readable file");

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use faultline_report::{JudgedRun, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, ShippedScenario, find_files, load};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sample_size};
 
 const NAME_LENGTH_MAX: usize = 32;
 const CLAIM_WORDS_MAX: usize = 25;
@@ -127,7 +127,7 @@ fn problems(report: &JudgedRun) -> String {
 
 #[test]
 fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
-    let seeds = sweep(12, 200);
+    let seeds = u64::from(sample_size(12, 200));
     let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     // On uneven links, the seed decides when the last delayed fetch reaches the leader.
     let text = std::fs::read_to_string(dir.join("acks/leader-power-loss.toml"))
@@ -180,7 +180,7 @@ fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
 fn the_showcase_itself_meets_its_expectations_under_many_seeds() {
     let root = Path::new(env!("FAULTLINE_ROOT"));
     let scenario = read(&root.join("scenarios/acks/leader-power-loss.toml"));
-    for seed in 1..=sweep(4, 200) {
+    for seed in sample(4, 1..=200) {
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, seed, RunOptions::default());
             let report = JudgedRun::figures(&scenario, variant, &outcome);

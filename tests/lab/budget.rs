@@ -15,7 +15,7 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{
     Action, Fault, FaultKind, NetworkAction, Scenario, Subject, Target, When, parse, render,
 };
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::{Phase, TraceEvent, TraceKind, is_controller};
 use faultline_world::Time;
 use itertools::{Itertools as _, iproduct};
@@ -250,7 +250,7 @@ fn drawn(seed: u64) -> Scenario {
 #[test]
 fn no_generated_run_exceeds_its_budget() {
     let mut delayed = 0;
-    for seed in 1..=sweep(40, 2_000) {
+    for seed in sample(40, 1..=2_000) {
         let scenario = drawn(seed);
         let run = run(&scenario);
         assert_eq!(first_excess(&scenario, &run), None, "{}", render(&scenario, &[]));
@@ -272,7 +272,7 @@ fn the_check_sees_a_restarted_broker_that_is_only_listed_as_in_sync() {
 
 #[test]
 fn with_the_times_of_their_admission_no_fault_waits_and_the_run_is_the_same() {
-    for seed in 1..=sweep(10, 300) {
+    for seed in sample(10, 1..=300) {
         let mut scenario = drawn(seed);
         let first = run(&scenario);
 

@@ -14,7 +14,7 @@ use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::{Check, JudgedRun, Language, Obstacle, Verdict, mechanism};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, When, calm, parse, render};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sample_size};
 use faultline_trace::history::{EventType, Function, History, MicroOp, Value};
 use faultline_trace::outcome::FINAL_READER;
 use faultline_trace::{MemberEvent, OperationError, TraceKind, TransactionCall};
@@ -35,7 +35,7 @@ fn broken_promise(outcome: &RunOutcome) -> Option<String> {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: sweep(4, 200),
+        cases: sample_size(4, 200),
         rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -162,7 +162,7 @@ fn the_file_of_a_broken_promise_repeats_it() {
 fn the_story_of_a_broken_promise_has_no_later_event() {
     let defects = Defects::NONE.with(Defect::IgnoreLastStableOffset);
     let mut stories = 0;
-    for seed in 1..=sweep(12, 100) {
+    for seed in sample(12, 1..=100) {
         let drawn = campaign::scenario(Profile::Calm, defects, seed);
         if !drawn.variants[0].has_transactions() {
             continue;

@@ -3,7 +3,7 @@
 use faultline_judge::examine;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, calm, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sweep};
 
 const OF_BROKERS: &str = "[cluster.config]
 'group.consumer.session.timeout.ms' = 3500
@@ -47,7 +47,7 @@ fn settled_ms(file: &Scenario) -> u128 {
 
 fn check(classic: &str, consumer: &str, expected_ms: u128) {
     let file = file(classic, &[consumer]);
-    for seed in 1..=sweep(1, 20) {
+    for seed in sample(1, 1..=20) {
         let outcome = run_one(&file, 0, seed, RunOptions::default());
         assert!(outcome.seen.is_some(), "{:?}", file.notes);
         assert_eq!(examine(&outcome), None, "seed {seed}: {classic} with {consumer}");

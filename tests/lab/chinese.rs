@@ -14,7 +14,7 @@ use faultline_report::page::Packing;
 use faultline_report::{Column, JudgedRun, Language};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, parse, render};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, spread_sample};
 use faultline_trace::OperationError;
 use regex::Regex;
 
@@ -146,7 +146,7 @@ fn english_in_report(
 fn the_reports_of_shipped_scenarios_are_chinese() {
     let mut found = BTreeSet::new();
     let all = find_files(&[Path::new(ROOT).join("scenarios")]).unwrap();
-    for file in all.iter().step_by(sweep(60, 1)) {
+    for file in spread_sample(60, &all) {
         let scenario = parse("a-1", "", &fs::read_to_string(file).unwrap()).unwrap();
         found.extend(english_in_report(&scenario, 1, |_, _| ()));
     }
@@ -156,7 +156,7 @@ fn the_reports_of_shipped_scenarios_are_chinese() {
 #[test]
 fn the_reports_of_drawn_scenarios_are_chinese() {
     let mut found = BTreeSet::new();
-    for seed in 1..=sweep(4, 200) {
+    for seed in sample(4, 1..=200) {
         let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
         found.extend(english_in_report(&scenario, 1, |_, _| ()));
     }

@@ -11,7 +11,7 @@ use faultline_report::{Causes, Factor, Harm, JudgedRun, tried};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, parse, render};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, spread_sample};
 use faultline_trace::TraceKind;
 
 /// The file and the text of each shipped scenario.
@@ -24,14 +24,8 @@ fn shipped() -> Vec<(String, String)> {
     files.iter().map(|file| read(file)).collect()
 }
 
-/// A test takes every nth shipped scenario, because the experiments on all of them take about an
-/// hour. `FAULTLINE_STRIDE=1` takes all.
-fn stride() -> usize {
-    match std::env::var("FAULTLINE_STRIDE") {
-        Ok(stride) => stride.parse().expect("FAULTLINE_STRIDE is a number"),
-        Err(_) => sweep(25, 5),
-    }
-}
+/// A test takes at least every nth shipped scenario. The experiments on all take about an hour.
+const STEP: usize = 25;
 
 fn read(file: &str, text: &str) -> Scenario {
     parse("test", file, text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
@@ -59,7 +53,7 @@ fn remedies_do_not_depend_on_the_quotes_around_a_property() {
     let work = shipped()
         .into_iter()
         .filter(|(file, text)| file.contains("/groups/") && quoted.is_match(text));
-    in_parallel(work.step_by(sweep(12, 3)).collect(), |(file, text)| {
+    in_parallel(spread_sample(12, work), |(file, text)| {
         let [with, without] = [&*text, &quoted.replace_all(&text, "$1 =")]
             .map(|text| tried(&investigated(&read(&file, text), 0, text), Default::default()));
         assert_eq!(with, without, "{file}");
@@ -69,11 +63,11 @@ fn remedies_do_not_depend_on_the_quotes_around_a_property() {
 #[test]
 #[ignore = "long; `cargo xtask test experiments` runs it"]
 fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
-    let drawn = (1..=100 / stride() as u64).map(|seed| {
+    let drawn = sample(4, 1..=100).into_iter().map(|seed| {
         let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
         (format!("seed {seed}"), render(&scenario, &[]))
     });
-    let work = shipped().into_iter().step_by(stride()).chain(drawn).collect();
+    let work = spread_sample(STEP, shipped()).into_iter().chain(drawn).collect();
     let (cases, in_vain) = (Mutex::new(0_usize), Mutex::new(Vec::new()));
     in_parallel(work, |(file, text)| {
         let scenario = read(&file, &text);
@@ -220,10 +214,11 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
         "isolated-leader",
     ];
     let mut work = Vec::new();
-    for (index, (file, text)) in shipped().into_iter().enumerate() {
+    let sampled = spread_sample(STEP, shipped());
+    for (file, text) in shipped() {
         let is_central = central.iter().any(|name| file.ends_with(&format!("/{name}.toml")));
         let has_faults = text.contains("[[fault]]") && !text.contains("[lesson]");
-        if is_central || (has_faults && index.is_multiple_of(stride())) {
+        if is_central || (has_faults && sampled.iter().any(|(other, _)| *other == file)) {
             work.push((file, text));
         }
     }

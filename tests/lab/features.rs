@@ -7,7 +7,7 @@ use faultline_fuzz::generate::{can_vary, is_calm, scenario, variation};
 use faultline_fuzz::hunt::{self, Reached};
 use faultline_fuzz::{Profile, decisions};
 use faultline_judge::RunOutcome;
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 
 fn features(profile: Profile, seed: u64) -> Features {
     Features::of(&scenario(profile, seed).variants[0])
@@ -35,7 +35,7 @@ fn all_pairs_of_features_occur_within_a_thousand_seeds() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn all_pairs_occur_in_every_profile_from_any_seed_on() {
     for profile in Profile::ALL {
-        for campaign in 1..=sweep(1, 10) {
+        for campaign in sample(1, 1..=10) {
             assert_all_pairs_occur(profile, campaign * 970_000_000);
         }
     }
@@ -119,7 +119,7 @@ fn half_of_a_hunt_retimes_the_same_faults() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_variations_of_every_profile_keep_their_past() {
     for profile in Profile::ALL {
-        for seed in (1..=sweep(6, 40)).filter(|seed| can_vary(profile, *seed)) {
+        for seed in sample(6, 1..=40).into_iter().filter(|seed| can_vary(profile, *seed)) {
             assert_variation_keeps_past(profile, seed);
         }
     }

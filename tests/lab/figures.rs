@@ -11,7 +11,7 @@ use faultline_protocol::observe::Observation;
 use faultline_report::{Figure, Harm, JudgedRun, Verdict, View};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, load, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sweep};
 use faultline_timeline::Timeline;
 use faultline_trace::history::EventType;
 use faultline_trace::{SendEvent, TraceEvent, TraceKind, TransactionCall};
@@ -59,7 +59,7 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
     ];
     for (path, figure, seconds, first) in cases {
         let scenario = shipped(path);
-        for seed in 1..=sweep(1, 20) {
+        for seed in sample(1, 1..=20) {
             let report = checked(&scenario, seed);
             let place =
                 format!("{path}, seed {seed}: {:?} {:?}", report.harms, report.conclusion.problems);
@@ -497,7 +497,8 @@ fn a_longer_run_changes_no_count() {
     let faults = ["power-loss", "crash", "pause", "isolate"];
     let cases =
         itertools::iproduct!(faults, ["0", "1"], ["java", "sarama", "kafkajs"], [1, 3], [5, 9]);
-    for (seed, (fault, acks, client, replicas, second)) in (1..=sweep(3, 96)).zip(cases) {
+    for (seed, (fault, acks, client, replicas, second)) in sample(3, 1..=96).into_iter().zip(cases)
+    {
         let rest = format!(
             "[[topic]]\nname = 't'\nreplication-factor = {replicas}\n\
              [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 100\nrate = 10\n\
@@ -556,7 +557,7 @@ fn a_transaction_counts_only_the_records_that_it_has_sent() {
 
 fn assert_expectations_are_met(name: &str) {
     let scenario = fixture(name);
-    for seed in 1..=sweep(3, 20) {
+    for seed in sample(3, 1..=20) {
         let problems = checked(&scenario, seed).conclusion.problems;
         assert!(problems.is_empty(), "seed {seed}: {problems:?}");
     }
@@ -580,7 +581,7 @@ fn an_expelled_member_dies_if_its_group_was_deleted() {
 #[test]
 fn a_duplicate_ends_the_wait_for_a_follower_outside_the_isr() {
     let scenario = fixture("follower-loses-directory");
-    for seed in 1..=sweep(2, 20) {
+    for seed in sample(2, 1..=20) {
         let outage_ms = checked(&scenario, seed).figures.shown(Figure::WriteOutage);
         assert!((25_000..35_000).contains(&outage_ms), "seed {seed}: {outage_ms} ms");
     }

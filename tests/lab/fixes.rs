@@ -8,7 +8,7 @@ use faultline_report::{Detail, Figure, JudgedRun, Look, Mode, RemedyKind, human}
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{CommitStyle, Scenario, Variant, find_files, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 
 fn read(text: &str) -> Scenario {
     parse("case", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
@@ -177,9 +177,8 @@ fn no_fix_of_a_shipped_scenario_weakens_a_guarantee() {
 
     let mut files = find_files(&[Path::new("scenarios").to_owned()]).unwrap();
     files.sort_by_key(|file| !SAMPLE.iter().any(|name| file.file_stem().unwrap() == *name));
-    files.truncate(sweep(SAMPLE.len(), files.len()));
 
-    let waiting = Mutex::new(files.into_iter());
+    let waiting = Mutex::new(sample(SAMPLE.len(), files).into_iter());
     let fixes = Mutex::new(0);
     let check = |file: std::path::PathBuf| {
         let text = std::fs::read_to_string(&file).unwrap();
@@ -273,7 +272,7 @@ fn a_mode_does_not_follow_from_a_later_one_that_makes_it_worse() {
 #[test]
 fn a_fix_has_the_amounts_of_its_own_run_although_other_seeds_differ() {
     let mut differing_means = 0;
-    for seed in 1..=sweep(3, 20) {
+    for seed in sample(3, 1..=20) {
         let text = format!(
             "# The seed decides how much the only replica has not flushed.
             seed = {seed}

@@ -13,7 +13,7 @@ use faultline_report::{JudgedRun, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, When, find_files, load, parse, render};
 use faultline_search_report::found::{self, Origin};
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sample_size, sweep};
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
 
@@ -47,7 +47,7 @@ fn every_shipped_scenario_survives_being_written_and_read_again() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sweep(20, 200)))]
+    #![proptest_config(ProptestConfig::with_cases(sample_size(20, 200)))]
 
     #[test]
     fn every_drawn_scenario_survives_being_written_and_read_again(
@@ -66,10 +66,14 @@ proptest! {
 #[test]
 fn a_seed_means_one_scenario() {
     for profile in Profile::ALL {
-        let texts: Vec<String> =
-            (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
-        let again: Vec<String> =
-            (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
+        let texts: Vec<String> = sample(3, 1..=20)
+            .into_iter()
+            .map(|seed| render(&scenario(profile, seed), &[]))
+            .collect();
+        let again: Vec<String> = sample(3, 1..=20)
+            .into_iter()
+            .map(|seed| render(&scenario(profile, seed), &[]))
+            .collect();
         assert_eq!(texts, again);
         let distinct: std::collections::BTreeSet<&String> = texts.iter().collect();
         assert_eq!(
@@ -210,7 +214,7 @@ fn a_disguised_defect_is_a_bug_and_its_disguise_alone_is_none() {
 #[test]
 fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {
-        for seed in 1..=sweep(1, 8) {
+        for seed in sample(1, 1..=8) {
             let failure = try_seed(profile, Defects::NONE, seed);
             assert_eq!(
                 failure,
@@ -273,7 +277,7 @@ proptest! {
     // first ever after.
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok())
-            .unwrap_or(sweep(2, 16)),
+            .unwrap_or(sample_size(2, 16)),
         rng_seed: match ProptestConfig::default().rng_seed {
             RngSeed::Random => RngSeed::Fixed(1),
             fixed @ RngSeed::Fixed(_) => fixed,

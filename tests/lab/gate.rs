@@ -8,7 +8,7 @@ use faultline_judge::{Class, Failure};
 use faultline_report::{Figure, JudgedRun};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{FaultKind, Scenario, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::sample_size;
 
 const ONE_ZONE: &str = include_str!("../fixtures/one-zone.toml");
 
@@ -32,7 +32,7 @@ fn fuzz(text: &str, seeds: u64) -> (Campaign, Tally) {
 
 #[test]
 fn the_usual_settings_survive_one_rack() {
-    let (_, tally) = fuzz(ONE_ZONE, sweep(20, 2_000));
+    let (_, tally) = fuzz(ONE_ZONE, sample_size(20, 2_000).into());
     assert_eq!(tally.found, []);
     assert!(tally.tested.unwrap().schedules > tally.runs * 3 / 4);
 }

@@ -17,7 +17,7 @@ use faultline_protocol::{Offset, TopicPartition};
 use faultline_report::{Figure, JudgedRun};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, parse_duration, render};
-use faultline_testkit::sweep;
+use faultline_testkit::sample_size;
 use faultline_trace::{Phase, Replica, TraceEvent, TraceKind, covering};
 use faultline_world::Time;
 use proptest::prelude::*;
@@ -127,7 +127,7 @@ fn additions() -> impl Strategy<Value = Addition> {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn harmless_faults_excuse_nothing() {
-    let usual = sweep(30, 5_000);
+    let usual = sample_size(30, 5_000);
     let cases =
         std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(usual);
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
@@ -152,7 +152,7 @@ fn harmless_faults_excuse_nothing() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn decoys_hide_no_defect() {
-    let wanted = sweep(30, 2_000);
+    let wanted = sample_size(30, 2_000) as usize;
     let planted: Vec<Planted> = Defect::ALL.iter().copied().filter_map(Planted::of).collect();
     let decoys = prop::collection::vec((select(DECOYS), 0..25_000_u64), 1..4);
     let (mut runner, mut hidden, mut shown) = (TestRunner::deterministic(), Vec::new(), 0);

@@ -10,7 +10,7 @@ use faultline_judge::check::Anomaly;
 use faultline_report::{Check, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict, junit, result};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_timeline::traffic::Traffic;
 use faultline_trace::{TraceKind, broker_of};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -34,8 +34,8 @@ fn run(text: &str, seed: u64) -> JudgedRun {
 }
 
 /// Each seed with the generator of its case.
-fn cases(short: u64, long: u64) -> impl Iterator<Item = (u64, Xoshiro256PlusPlus)> {
-    (1..=sweep(short, long)).map(|seed| (seed, Xoshiro256PlusPlus::seed_from_u64(seed)))
+fn cases(short: usize, long: u64) -> impl Iterator<Item = (u64, Xoshiro256PlusPlus)> {
+    sample(short, 1..=long).into_iter().map(|seed| (seed, Xoshiro256PlusPlus::seed_from_u64(seed)))
 }
 
 fn topic(partitions: u32) -> String {

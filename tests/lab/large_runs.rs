@@ -6,7 +6,7 @@ use faultline_judge::RunOutcome;
 use faultline_report::{JudgedRun, capture, diagram, tab};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 
 /// The report and the player's scene.
 fn shown(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
@@ -24,7 +24,7 @@ fn shown(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
 fn a_run_that_drops_its_events_has_the_same_report() {
     let mut differences = Vec::new();
     let mut dropped = 0;
-    for seed in 1..=sweep(2, 150) {
+    for seed in sample(2, 1..=150) {
         let scenario = generate::scenario(Profile::All, seed);
         let whole = run_one(&scenario, 0, seed, RunOptions::default());
         let expected = shown(&scenario, &whole);

@@ -29,6 +29,7 @@ mod load;
 mod map;
 mod members;
 mod mirror;
+mod open_problems;
 mod operators;
 mod own_scenarios;
 mod packages;

@@ -6,7 +6,7 @@ use faultline_report::player::{Naming, animation};
 use faultline_report::{JudgedRun, Language, tab};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 
 fn map_of(scenario: &Scenario) -> Map {
     let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
@@ -71,7 +71,7 @@ fn a_failover_loses_only_what_the_mirror_had_not_copied() {
 #[test]
 fn a_record_leaves_only_a_node_that_had_it() {
     let mut flights = 0;
-    for seed in 1..=sweep(8, 150) {
+    for seed in sample(8, 1..=150) {
         let map = map_of(&generate::scenario(Profile::All, seed));
         for flight in &map.flights {
             let (Some(slot), [from, .., to]) = (flight.slot, &flight.route[..]) else { continue };

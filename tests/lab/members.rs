@@ -6,7 +6,7 @@ use faultline_judge::RunOutcome;
 use faultline_report::{Figure, JudgedRun, Language, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, render};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::outcome::End;
 use faultline_trace::{Awaited, MemberEvent, TraceKind};
 
@@ -217,7 +217,7 @@ fn crashes_of_clients_among_faults_break_no_rule() {
     ];
     let actions = ["pause", "isolate", "crash"];
 
-    for seed in 0..sweep(14, 420) {
+    for seed in sample(14, 0..420) {
         let nth = seed as usize;
         let member = members[nth % 7];
         let last = if member.starts_with("[[") { "client(consumer-3)" } else { "group(g)" };

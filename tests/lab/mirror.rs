@@ -39,6 +39,8 @@ fn checked(scenario: &Scenario, variant: usize) -> JudgedRun {
 fn what_the_fuzzer_has_found_stays_fixed() {
     for file in find_files(&["tests/fixtures/mirror".into()]).expect("fixtures exist") {
         let report = checked(&load(&file).expect("fixtures are valid"), 0);
+        // A file whose case is no figure names a mark, and belongs in `no-bugs`.
+        assert!(!report.conclusion.expectations.is_empty(), "{} expects nothing", file.display());
         assert!(
             report.conclusion.expectations.iter().all(|it| it.check == Check::Met),
             "{}: {:?}",
@@ -84,7 +86,7 @@ fn a_mirror_goes_back_only_to_a_recorded_position() {
 /// A segment stays on the disk until the log start has passed all of it.
 #[test]
 fn a_restarted_broker_holds_the_records_that_it_loads_from_its_log_start_on() {
-    let text = include_str!("../fixtures/mirror/source-loads-expired-batches.toml");
+    let text = include_str!("../fixtures/no-bugs/source-loads-expired-batches.toml");
     let mut expired = 0;
     for (seed, (crash, rate)) in
         (1..).zip(itertools::iproduct!(["2718ms", "4s", "5s"], ["10", "20.75", "60"]))
@@ -134,13 +136,13 @@ fn check_around(text: &str, at_ms: u32) {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_holders_of_a_record_are_verified_whenever_its_topic_is_deleted() {
-    check_around(include_str!("../fixtures/mirror/copy-outlives-its-topic.toml"), 3616);
+    check_around(include_str!("../fixtures/no-bugs/copy-outlives-its-topic.toml"), 3616);
 }
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_loss_in_a_recreated_topic_counts_whenever_the_old_one_was_deleted() {
-    check_around(include_str!("../fixtures/mirror/lost-in-recreated-topic.toml"), 347);
+    check_around(include_str!("../fixtures/no-bugs/lost-in-recreated-topic.toml"), 347);
 }
 
 #[test]
@@ -165,7 +167,7 @@ fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
 #[test]
 fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_reason() {
     let scenario =
-        load("tests/fixtures/mirror/target-loses-transaction.toml".as_ref()).expect("it is valid");
+        load("tests/fixtures/no-bugs/target-loses-transaction.toml".as_ref()).expect("it is valid");
     let mut outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
     assert_eq!((outcome.timeline.failover(), examine(&outcome)), (None, None));
     let [mut source, mut target] = [0, 1].map(|_| ClusterState::new(&scenario.variants[0]));

@@ -5,7 +5,7 @@ use faultline_fuzz::second_opinion;
 use faultline_report::{Causes, Factor, Figure, JudgedRun, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::{Because, TraceKind};
 
 const RESET: &str = include_str!("../../scenarios/groups/offsets-moved-back.toml");
@@ -39,7 +39,7 @@ fn a_reset_among_other_faults_breaks_no_rule() {
         "do = 'drop-message'\nrequest = 'OffsetCommit'\ndirection = 'response'",
     ];
     let mut failures = Vec::new();
-    for seed in 0..sweep(3, 600) {
+    for seed in sample(3, 0..600) {
         let (other, to) =
             (others[seed as usize % 5], ["'earliest'", "'latest'", "10", "20"][seed as usize % 4]);
         let protocol = ["classic", "classic", "consumer"][seed as usize % 3];

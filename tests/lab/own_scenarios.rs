@@ -236,14 +236,9 @@ fn a_remedy_for_repeats_counts_its_seeds_and_promises_only_at_least_once() {
             { kind = "consume", topic = "orders", group = "billing", config = { "auto.offset.reset" = "earliest", "enable.auto.commit" = true } },
         ]"#,
     );
-    let remedy =
-        report.remedies.iter().find(|it| it.change == "commit=after").expect("it helps").sentence();
-    assert!(
-        remedy.contains("(tested on ")
-            && remedy.contains("at least once")
-            && !remedy.contains("No cost"),
-        "{remedy}"
-    );
+    let remedy = report.remedies.iter().find(|it| it.change == "commit=after").expect("it helps");
+    assert!(remedy.seeds > 1, "{remedy:?}");
+    assert!(remedy.caveats.contains(&"at-least-once"), "{remedy:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use faultline_protocol::observe::{BrokerEvent, Observation};
 use faultline_report::JudgedRun;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, render};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::{SendEvent, TraceKind};
 
 const CONNECTOR: &str = include_str!("../../scenarios/applications/connector-restarts.toml");
@@ -30,7 +30,7 @@ fn scenario(text: &str) -> Scenario {
 /// a run.
 fn check_among_faults(text_of: impl Fn(usize) -> String) {
     let mut failures = Vec::new();
-    for seed in 0..sweep(3, 140) {
+    for seed in sample(3, 0..140) {
         let (text, fault) = (text_of(seed as usize), FAULTS[seed as usize % 7]);
         let at = if seed % 11 == 0 { "0s" } else { "1s..20s" };
         let scenario =
@@ -132,7 +132,7 @@ fn impossible_restarts_are_rejected() {
 /// heartbeat interval, without a growing backoff (KAFKA-19294).
 #[test]
 fn a_restarted_broker_registers_within_one_heartbeat_after_its_old_session() {
-    for seed in 0..sweep(6, 60) {
+    for seed in sample(6, 0..60) {
         let heartbeat_ms = [500, 1_000, 2_000][seed as usize % 3];
         let scenario = scenario(&format!(
             "# A claim.\nduration = '25s'\n[cluster.config]\n'broker.session.timeout.ms' = 9000\n\
@@ -159,7 +159,7 @@ fn a_restarted_broker_registers_within_one_heartbeat_after_its_old_session() {
 /// Kafka's new process fetches before it can register, so writes continue as soon as it runs.
 #[test]
 fn writes_do_not_wait_for_the_registration_of_a_restarted_follower() {
-    for seed in 0..sweep(4, 60) {
+    for seed in sample(4, 0..60) {
         let follower = 2 + seed % 2;
         let scenario = scenario(&format!(
             "# A claim.\n[[topic]]\nname = 'orders'\nreplicas = [[1, 2, 3]]\n\
@@ -187,7 +187,7 @@ fn a_broker_stays_with_the_old_controller_until_a_request_fails() {
 
     for (fault, expected_ms) in cases {
         let scenario = scenario(&text.replace("isolate", fault));
-        for seed in 0..sweep(2, 20) {
+        for seed in sample(2, 0..20) {
             let outcome = run_one(&scenario, 0, seed, RunOptions::default());
             let pause_ms = JudgedRun::figures(&scenario, 0, &outcome).figures.pauses.longest_ms;
             assert!(expected_ms.contains(&pause_ms), "{fault}, seed {seed}: {pause_ms} ms");

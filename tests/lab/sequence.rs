@@ -11,7 +11,7 @@ use faultline_report::{Diagram, Harm, JudgedRun, Language, capture, diagram};
 use faultline_runner::run::{FrameWindow, RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_sequence::{ARROWS_MAX, Arrow, Needs, Screen, Sequence};
-use faultline_testkit::sweep;
+use faultline_testkit::{Sweep, sample, spread_sample};
 use faultline_timeline::retention::Subject;
 use faultline_trace::TraceKind;
 use faultline_world::sim::Captured;
@@ -235,13 +235,14 @@ fn experiments_blame_the_exit_of_a_producer() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn every_arrow_of_a_shipped_scenario_is_a_message_of_its_run() {
     let all = shipped();
-    let arrows: usize = all.iter().step_by(sweep(25, 3)).map(|it| check(it, 0)).sum();
-    assert!(arrows > sweep(10, 150), "{arrows}");
+    let arrows: usize = spread_sample(25, &all).into_iter().map(|it| check(it, 0)).sum();
+    let least = if Sweep::asked_for() == Sweep::Full { 150 } else { 10 };
+    assert!(arrows > least, "{arrows}");
 }
 
 #[test]
 fn every_arrow_of_a_generated_scenario_is_a_message_of_its_run() {
-    let seeds = 1..=sweep(15, 110);
+    let seeds = sample(15, 1..=110).into_iter();
     let arrows: usize = seeds.map(|seed| check(&generate::scenario(Profile::All, seed), 0)).sum();
     assert!(arrows > 10, "{arrows}");
 }
@@ -360,7 +361,7 @@ const WITHOUT_ARROWS: [&str; 6] = [
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_shipped_scenario_draws_its_harm_with_an_arrow() {
     let mut bare = Vec::new();
-    for scenario in shipped().iter().step_by(sweep(20, 1)) {
+    for scenario in &spread_sample(20, shipped()) {
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(scenario, variant, scenario.seed, RunOptions::for_diagram());
             let report = JudgedRun::of(scenario, variant, &outcome);

@@ -7,7 +7,7 @@ use faultline_judge::{Damage, Ruling, RunOutcome, examine_all};
 use faultline_protocol::defect::Defect;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Workload, load};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -64,7 +64,7 @@ fn a_limit_that_changes_no_event_changes_no_ruling() {
     let mut compared = 0;
 
     for planted in Defect::ALL.iter().copied().filter_map(Planted::of) {
-        for _ in 0..sweep(2, 40) {
+        for _ in sample(2, 0..40) {
             let limits = some_limits.new_tree(&mut runner).unwrap().current();
             cases += 1;
             compared += u32::from(planted.compare(&limits));

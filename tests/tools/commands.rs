@@ -18,13 +18,14 @@ fn faultline(directory: &Path, arguments: &[&str]) -> (i32, String) {
 }
 
 /// Returns a directory to work in. On a system that cannot trace programs, it checks the refusal
-/// and returns `None`.
+/// and returns `None`. Where `CI` is set, as in `.ci/run`, such a system fails the test.
 fn place() -> Option<tempfile::TempDir> {
     let directory = tempfile::tempdir().unwrap();
     let (code, text) = faultline(directory.path(), &["simulate", "--", "true"]);
     let is_refused =
         code == 2 && (text.contains("forbids it") || text.contains("needs Linux on x86_64"));
     assert!(code == 0 || is_refused, "{text}");
+    assert!(code == 0 || std::env::var_os("CI").is_none(), "these tests need tracing: {text}");
     (code == 0).then_some(directory)
 }
 

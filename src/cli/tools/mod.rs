@@ -85,6 +85,7 @@ fn own_directory() -> Option<PathBuf> {
 fn remedy() -> &'static str {
     match own_directory().as_deref().and_then(Path::file_name).and_then(|name| name.to_str()) {
         Some("release") => "run `cargo build --release`",
+        Some("work") => "run `cargo build --profile work`",
         Some("debug") => "run `cargo build`",
         _ => "install both programs, as `faultline help install.md` describes",
     }

@@ -513,7 +513,7 @@ fn image_on_disk(sim: &Simulation) -> MetadataImage {
 /// Acknowledged topics and the records that brokers have read survive a controller crash. The time
 /// of the crash sweeps over registrations, topic creations and idling.
 fn what_is_committed_survives(die: fn(&Simulation)) {
-    for round in 0..faultline_testkit::sweep(3, 12) {
+    for round in faultline_testkit::sample(3, 0..12) {
         simulate(100 + round, move |sim| async move {
             let shared = Shared::default();
             add_controller(&sim, &shared, BrokerConfig::default());

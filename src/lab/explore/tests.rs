@@ -31,7 +31,7 @@ fn a_further_fault_meets_the_run_in_which_its_moment_was_found() {
 
 #[test]
 fn every_letter_can_be_written_into_any_scenario() {
-    for seed in 1..=faultline_testkit::sweep(3, 100) {
+    for seed in faultline_testkit::sample(3, 1..=100) {
         let scenario =
             Scenario { duration: None, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
         for letter in Alphabet::of(&scenario.variants[0], &FaultKind::all().collect()).letters {

@@ -286,6 +286,7 @@ pub fn examine_all(outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
         End::Panicked(message) => Failure::of(Broken::Panicked, place_of(message), message),
         // Such a run has no figures, but the judge of the target has ruled on the reason.
         End::Unfinished(_) if outcome.state.is_target_unreadable() => {
+            crate::Mark::TargetUnreadable.hit();
             return (Failure::among(&findings(outcome, &Anomalies::default())), Vec::new());
         }
         End::Unfinished(waiting) => Failure::of(Broken::Unfinished, waiting.clone(), waiting),

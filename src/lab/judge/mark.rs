@@ -134,5 +134,19 @@ faultline_protocol::marks! {
         LaterDeliveryFinishesFirst,
         /// A share group gives one copy of a record up, and processes another.
         ExhaustedDuplicate,
+        /// A copy has survived a power loss, which shows only after its replica was removed.
+        RemovedCopySurvivesPowerLoss,
+        /// A broker loads a record that is below its log start.
+        LoadedBelowLogStart,
+        /// A mirror has copied a record from the successor of a deleted topic.
+        CopiedFromRecreatedTopic,
+        /// A record that is repeated after a failover was first processed in a deleted topic.
+        ProcessedInDeletedTopic,
+        /// A story meets a record that its group has processed only after the failover.
+        ProcessedOnlyOnTarget,
+        /// A run stops waiting for a mirror, because a partition that it needs has halted.
+        MirrorAwaitsHaltedPartition,
+        /// A run is unfinished, because the target of its mirror cannot be read.
+        TargetUnreadable,
     }
 }

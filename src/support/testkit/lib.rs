@@ -1,11 +1,14 @@
-//! Test helpers that several crates share: record batches and a simulated machine ([`log`]), and
-//! golden scripts ([`script`]). This crate is only ever a dev-dependency.
+//! Test helpers that several crates share: record batches and a simulated machine ([`log`]),
+//! golden scripts ([`script`]), and samples of sweeps ([`sample`]). Only tests and chores use it.
 
 pub mod log;
 pub mod script;
+mod sweep;
 
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, LeaderEpoch, PartitionEpoch, TopicPartition};
+
+pub use self::sweep::{Sweep, is_long, sample, sample_size, spread_sample, sweep};
 
 /// Builds a change of a partition with the replicas 1, 2 and 3. `epochs` are the leader epoch and
 /// the partition epoch.
@@ -27,15 +30,4 @@ pub fn partition_changed(
         last_known_leader: None,
         unclean,
     })
-}
-
-/// The size of a sweep over seeds or scenarios. `cargo test` and `.ci/run` take the `sample`, and a
-/// long suite takes `all`.
-pub fn sweep<T>(sample: T, all: T) -> T {
-    if is_long() { all } else { sample }
-}
-
-/// Whether a long suite runs the test. Those suites set `FAULTLINE_LONG`.
-pub fn is_long() -> bool {
-    std::env::var_os("FAULTLINE_LONG").is_some()
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: measures the figures of docs/internals.md.
+//! `cargo xtask-release bench`: measures the figures of docs/internals.md.
 
 mod checkers;
 mod goals;
@@ -121,6 +121,11 @@ impl Ledger {
 }
 
 pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        crate::profile() == "release",
+        "speeds are measured in a release build: run `cargo xtask-release bench`"
+    );
+
     let commit = if args.write { Some(measured::commit()?) } else { None };
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
     match &args.against {

@@ -13,6 +13,7 @@ use clap::Args;
 use faultline_fuzz::Profile;
 use faultline_protocol::defect::Defect;
 use faultline_runner::pool::cores;
+use faultline_testkit::{Sweep, sample};
 
 use self::table::{Kept, Search};
 
@@ -61,11 +62,20 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<bool> {
     let &DefectsArgs { profile, seed: first_seed, seeds, campaigns, jobs, .. } = args;
     let search =
         Search { profile, first_seed, seeds, campaigns, jobs, shrinking: table::SHRINKING };
-    let defects = if args.defects.is_empty() { Defect::ALL.to_vec() } else { args.defects.clone() };
-    let out = args.out.clone().unwrap_or_else(|| crate::root().join("reports/defects.md"));
+    let mut defects =
+        if args.defects.is_empty() { Defect::ALL.to_vec() } else { args.defects.clone() };
+    let mut out = args.out.clone().unwrap_or_else(|| crate::root().join("reports/defects.md"));
+
+    let sweep = Sweep::asked_for();
+    if let Sweep::Sample { .. } = sweep {
+        defects = sample(1, defects);
+        out = crate::root().join("target/defects.md");
+    }
 
     let progress = out.with_extension("jsonl");
     let text = match fs::read_to_string(&progress) {
+        // A suite tests this build, so it never continues an earlier search.
+        _ if sweep != Sweep::Quick => String::new(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         text => text.with_context(|| progress.display().to_string())?,
     };

@@ -17,6 +17,7 @@ use std::thread;
 use anyhow::{Context, Result, ensure};
 use faultline_report::Expectations;
 use faultline_runner::pool::cores;
+use faultline_testkit::{Sweep, sample};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml_edit::{DocumentMut, Item, Table};
@@ -95,7 +96,12 @@ impl ScenarioResult {
 pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
     let mutants = catalogue()?;
     let copy = root().join("target/mutants");
-    for name in names {
+
+    let mut names = names.clone();
+    if names.is_empty() && matches!(Sweep::asked_for(), Sweep::Sample { .. }) {
+        names = sample(1, mutants.iter().map(|mutant| mutant.name.clone()));
+    }
+    for name in &names {
         ensure!(mutants.iter().any(|mutant| mutant.name == *name), "there is no mutant `{name}`");
     }
     build(&copy, &mutants)?;

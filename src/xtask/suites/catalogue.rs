@@ -50,6 +50,11 @@ pub const SUBJECTS: &[Subject] = &[
     },
 ];
 
+/// The long suites that measure a committed table again, and have no sample. A subject includes
+/// them only in the full sweep. The suite `system` compares a sample of the durability report with
+/// new runs.
+pub const ONLY_IN_FULL_SWEEP: [&str; 2] = ["durability", "benchmarks"];
+
 /// The suites that `.ci/run` calls for every change.
 pub const SHORT: &[Suite] = &[
     Suite {
@@ -57,8 +62,8 @@ pub const SHORT: &[Suite] = &[
         about: "the system tests that are too slow for `cargo test`",
         needs: &[],
         // The skipped tests have long suites of their own.
-        steps: &["cargo test --release --quiet --no-fail-fast --test lab --test cli -- --ignored \
-             --skip experiments:: --skip explore:: --skip planted::"],
+        steps: &["cargo test --profile $PROFILE --quiet --no-fail-fast --test lab --test cli -- \
+             --ignored --skip experiments:: --skip explore:: --skip planted::"],
     },
     Suite {
         name: "tools",
@@ -67,11 +72,11 @@ pub const SHORT: &[Suite] = &[
         steps: &[
             // With these two among the packages, cargo chooses the features of the release build
             // and reuses it.
-            "cargo test --release --quiet --lib -p faultline-tools -p invoices \
-             -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve -- \
-             --include-ignored",
-            "cargo test --release --quiet --bin faultline-tools --bin xtask",
-            "cargo test --release --quiet --test tools",
+            "cargo test --profile $PROFILE --quiet --lib -p faultline-tools -p invoices \
+             -p faultline-assess -p faultline-inventory -p faultline-real -p faultline-serve \
+             -p faultline-testkit -- --include-ignored",
+            "cargo test --profile $PROFILE --quiet --bin faultline-tools --bin xtask",
+            "cargo test --profile $PROFILE --quiet --test tools",
         ],
     },
     Suite {
@@ -84,7 +89,7 @@ pub const SHORT: &[Suite] = &[
         name: "site",
         about: "every document has a page on the site, and no link is dead",
         needs: &[],
-        steps: &["cargo test --release --quiet --test site"],
+        steps: &["cargo test --profile $PROFILE --quiet --test site"],
     },
     Suite {
         name: "wasm-check",
@@ -106,10 +111,12 @@ const SIMULATOR: &[Suite] = &[
         needs: &[],
         steps: &[
             // The skipped tests have long suites of their own.
-            "FAULTLINE_LONG=1 cargo test --release --quiet --no-fail-fast --test lab --test cli -- \
-             --include-ignored --skip experiments:: --skip explore:: --skip explanations:: \
-             --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip drawn_answers::",
-            "FAULTLINE_LONG=1 cargo test --release --quiet --test tools assess::generated::",
+            "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --no-fail-fast --test \
+             lab --test cli -- --include-ignored --skip experiments:: --skip explore:: --skip \
+             explanations:: --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip \
+             drawn_answers::",
+            "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test tools \
+             assess::generated::",
         ],
     },
     Suite {
@@ -118,19 +125,19 @@ const SIMULATOR: &[Suite] = &[
         needs: &[],
         steps: &[
             // Without the wrapper, the crate under test is optimised too.
-            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=1 \
-             cargo test --release --quiet --lib --bin xtask -- --include-ignored \
+            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=$SAMPLE \
+             cargo test --profile $PROFILE --quiet --lib --bin xtask -- --include-ignored \
              --skip catalogue_tests::",
-            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=1 cargo test --release --quiet --lib \
-             -p faultline-tools -p invoices -p faultline-real -- observer_tests::",
+            "RUSTC_WORKSPACE_WRAPPER= FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet \
+             --lib -p faultline-tools -p invoices -p faultline-real -- observer_tests::",
         ],
     },
     Suite {
         name: "determinism",
         about: "all scenarios with two seeds, alone and among eight parallel runs",
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli -- --include-ignored \
-             determinism::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test cli -- \
+             --include-ignored determinism::"],
     },
     Suite {
         name: "assertions",
@@ -138,8 +145,8 @@ const SIMULATOR: &[Suite] = &[
         needs: &[],
         // RUSTFLAGS replaces `--cfg madsim`, so this is also how users of the library build it.
         steps: &[
-            "RUSTFLAGS='-C debug-assertions=on' cargo test --release --quiet --test lab --test cli \
-             --no-fail-fast --target-dir target/assertions -- --include-ignored \
+            "RUSTFLAGS='-C debug-assertions=on' cargo test --profile $PROFILE --quiet --test lab \
+             --test cli --no-fail-fast --target-dir target/assertions -- --include-ignored \
              --skip experiments:: --skip explore:: --skip planted:: --skip documents::",
         ],
     },
@@ -148,10 +155,10 @@ const SIMULATOR: &[Suite] = &[
         about: "all scenarios and 1,000 fuzzed seeds in the same build as `assertions`",
         needs: &[],
         steps: &[
-            "RUSTFLAGS='-C debug-assertions=on' cargo build --release --quiet --bin faultline \
-             --lib --target-dir target/assertions",
-            "target/assertions/release/faultline run scenarios --out target/assertions/reports",
-            "target/assertions/release/faultline fuzz --seeds 1000 --explain-all --no-shrink",
+            "RUSTFLAGS='-C debug-assertions=on' cargo build --profile $PROFILE --quiet --bin \
+             faultline --lib --target-dir target/assertions",
+            "target/assertions/$PROFILE/faultline run scenarios --out target/assertions/reports",
+            "target/assertions/$PROFILE/faultline fuzz --seeds 1000 --explain-all --no-shrink",
         ],
     },
 ];
@@ -162,41 +169,42 @@ const ANSWERS: &[Suite] = &[
         about: "the sweeps over explanations, with all scenarios, more seeds and 2,000 planted \
             causes",
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             explanations::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored explanations::"],
     },
     Suite {
         name: "experiments",
-        about: "the remedies and causes of every fifth scenario, checked on other seeds and with \
+        about: "the remedies and causes of the scenarios, checked on other seeds and with \
              irrelevant faults",
         needs: &[],
         steps: &[
-            "FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             experiments::",
-            "cargo test --release --quiet --lib -- --ignored catalogue_tests::",
+            "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored experiments::",
+            "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --lib -- --ignored \
+             catalogue_tests::",
         ],
     },
     Suite {
         name: "fixes",
         about: "no fix of any shipped scenario weakens a guarantee, and public reports get theirs",
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             fixes:: drawn_answers::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored fixes:: drawn_answers::"],
     },
 ];
 
 const FUZZER: &[Suite] = &[
     Suite {
         name: "defects",
-        about: "the fuzzer finds every known defect; writes reports/defects.md",
+        about: "the fuzzer finds the known defects; the full sweep writes reports/defects.md",
         needs: &[],
-        steps: &["rm -f reports/defects.jsonl", "$XTASK defects --campaigns 1"],
+        steps: &["FAULTLINE_LONG=$SAMPLE $XTASK defects --campaigns 1"],
     },
     Suite {
         name: "mutants",
-        about: "the fuzzer still finds the mutants that it has found; writes reports/mutants.md",
+        about: "the fuzzer still finds its mutants; the full sweep writes reports/mutants.md",
         needs: &[],
-        steps: &["$XTASK mutants"],
+        steps: &["FAULTLINE_LONG=$SAMPLE $XTASK mutants"],
     },
     Suite {
         name: "old-transactions",
@@ -226,8 +234,8 @@ const DURABILITY: &[Suite] = &[
         needs: &[],
         steps: &[
             "$FAULTLINE durability --deep --out reports/durability",
-            "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored \
-             durability::",
+            "FAULTLINE_BLESS=1 cargo test --profile $PROFILE --quiet --test cli -- \
+             --include-ignored durability::",
         ],
     },
     Suite {
@@ -235,15 +243,15 @@ const DURABILITY: &[Suite] = &[
         about: "the search finds the known losses with its whole alphabet, and its reductions hide \
              none",
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             explore::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored explore::"],
     },
     Suite {
         name: "harmless-faults",
         about: "thousands of runs in which added faults must not excuse a planted defect",
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab -- --include-ignored \
-             harmless_faults::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored harmless_faults::"],
     },
 ];
 
@@ -383,8 +391,8 @@ const KAFKA: &[Suite] = &[
         name: "kafka-findings",
         about: "our findings show on Kafka's own code, and a seed repeats there",
         needs: &["mvn"],
-        steps: &["PATH=$(dirname $FAULTLINE):$PATH cargo test --release --quiet --test tools -- \
-             --ignored on_kafka::"],
+        steps: &["PATH=$(dirname $FAULTLINE):$PATH FAULTLINE_LONG=$SAMPLE \
+             cargo test --profile $PROFILE --quiet --test tools -- --ignored on_kafka::"],
     },
     Suite {
         name: "kafka-fuzz",
@@ -398,8 +406,8 @@ const KAFKA: &[Suite] = &[
         needs: &["mvn"],
         steps: &[
             "tests/suites/kafka/durability $FAULTLINE",
-            "FAULTLINE_BLESS=1 cargo test --release --quiet --test cli -- --include-ignored \
-             durability::",
+            "FAULTLINE_BLESS=1 cargo test --profile $PROFILE --quiet --test cli -- \
+             --include-ignored durability::",
         ],
     },
     Suite {
@@ -515,7 +523,10 @@ const RELEASE: &[Suite] = &[
         name: "benchmarks",
         about: "measures the speeds in docs/internals.md",
         needs: &[],
-        steps: &[INSTALL_CLIENTS, "PATH=$PWD/target/clients-venv/bin:$PATH $XTASK bench --write"],
+        steps: &[
+            INSTALL_CLIENTS,
+            "PATH=$PWD/target/clients-venv/bin:$PATH cargo xtask-release bench --write",
+        ],
     },
 ];
 
@@ -535,7 +546,7 @@ pub const COST: Suite = Suite {
     steps: &[
         "CARGO_PROFILE_RELEASE_DEBUG=line-tables-only cargo build --release --quiet --bin \
          faultline",
-        "benches/cost $FAULTLINE",
+        "benches/cost target/release/faultline",
     ],
 };
 

@@ -7,15 +7,25 @@
 mod catalogue;
 
 use std::process::Command;
+use std::sync::LazyLock;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
+use faultline_testkit::Sweep;
 
 pub use self::catalogue::{COST, COVERAGE, DIST};
-use self::catalogue::{SHORT, SUBJECTS};
+use self::catalogue::{ONLY_IN_FULL_SWEEP, SHORT, SUBJECTS};
 use crate::site::MODULE;
-use crate::{root, stopwatch};
+use crate::{profile, root, stopwatch};
+
+/// How much of their sweeps the long suites take. Unless `FAULTLINE_LONG` says so, it is a sample
+/// whose seed follows from the commit. So a commit always gets the same one, and many commits cover
+/// the sweeps together.
+static SWEEP: LazyLock<Sweep> = LazyLock::new(|| match Sweep::asked_for() {
+    Sweep::Quick => Sweep::Sample { seed: seed_of_commit().unwrap_or(1) },
+    asked_for => asked_for,
+});
 
 /// Run tests that need other programs or much time. Without SUITE, list them.
 ///
@@ -31,7 +41,8 @@ pub struct TestArgs {
 /// Run the long suites of some subjects, as .ci/long does. `cargo xtask test` lists their suites.
 #[derive(Args, Debug)]
 pub struct LongArgs {
-    /// A subject can take over an hour on two cores. Without SUBJECT, all of them run.
+    /// Without SUBJECT, all of them run. They take a sample of their sweeps: FAULTLINE_LONG=SEED
+    /// repeats one, and FAULTLINE_LONG=all takes everything.
     #[arg(value_name = "SUBJECT", value_parser = subject_names())]
     subjects: Vec<String>,
 }
@@ -78,7 +89,18 @@ pub fn long(args: &LongArgs) -> anyhow::Result<bool> {
             suites.extend(subject.suites);
         }
     }
+
+    if *SWEEP != Sweep::Full {
+        suites.retain(|suite| !ONLY_IN_FULL_SWEEP.contains(&suite.name));
+    }
     run_all(&suites)
+}
+
+/// Returns `None` outside a Git repository.
+fn seed_of_commit() -> Option<u64> {
+    let git = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root()).output().ok()?;
+    let commit = String::from_utf8(git.stdout).ok()?;
+    u64::from_str_radix(commit.get(..4)?, 16).ok()
 }
 
 fn subject_names() -> PossibleValuesParser {
@@ -108,7 +130,7 @@ fn print_suites(suites: &[Suite]) {
 
 /// Builds the programs, runs the suites, and ends with the result and the wall time of each.
 fn run_all(suites: &[&Suite]) -> anyhow::Result<bool> {
-    ensure!(shell("cargo build --release --quiet")?, "the release build failed");
+    ensure!(shell("cargo build --profile $PROFILE --quiet")?, "the build failed");
 
     let mut summary = String::new();
     let mut failed = Vec::new();
@@ -126,7 +148,8 @@ fn run_all(suites: &[&Suite]) -> anyhow::Result<bool> {
 
     println!("{summary}");
     if !failed.is_empty() {
-        println!("\nRepeat what failed: cargo xtask test {}", failed.join(" "));
+        let suites = failed.join(" ");
+        println!("\nRepeat what failed: FAULTLINE_LONG={} cargo xtask test {suites}", *SWEEP);
     }
     Ok(failed.is_empty())
 }
@@ -136,6 +159,9 @@ impl Suite {
     /// have passed.
     pub fn run(&self) -> anyhow::Result<bool> {
         println!("\n== {}: {}", self.name, self.about);
+        if self.steps.iter().any(|step| step.contains("$SAMPLE")) {
+            println!("Its sample is FAULTLINE_LONG={}", *SWEEP);
+        }
 
         let installations = self.needs.iter().map(|program| installation_of(program));
         let steps = self.steps.iter().map(|step| (*step).to_owned());
@@ -166,8 +192,11 @@ pub fn shell(script: &str) -> anyhow::Result<bool> {
     let mut bash = Command::new("bash");
     // The empty IFS keeps a path with spaces in one word.
     bash.args(["-euo", "pipefail", "-c", &format!("IFS=; {script}")]).current_dir(root());
-    bash.env("FAULTLINE", root().join("target/release/faultline"));
-    bash.env("XTASK", root().join("target/release/xtask"));
+    let programs = root().join("target").join(profile());
+    bash.env("FAULTLINE", programs.join("faultline")).env("XTASK", programs.join("xtask"));
+    bash.env("PROFILE", profile());
+    // Only the steps that ask for it take the long sweeps.
+    bash.env_remove("FAULTLINE_LONG").env("SAMPLE", SWEEP.to_string());
     bash.env("PYTHON", "target/clients-venv/bin/python").env("MODULE", MODULE);
 
     // `cargo run` describes this crate in variables. A build script that watches them would run
@@ -191,8 +220,8 @@ mod tests {
     #[test]
     fn every_change_is_tested_by_all_short_suites_and_no_others() {
         let script = fs::read_to_string(root().join(".ci/run")).unwrap();
-        let called: BTreeSet<&str> =
-            script.lines().filter_map(|line| line.strip_prefix("step cargo xtask test ")).collect();
+        let steps = script.lines().map(|line| line.strip_prefix("step cargo xtask-release test "));
+        let called: BTreeSet<&str> = steps.flatten().collect();
 
         assert_eq!(called, SHORT.iter().map(|suite| suite.name).collect());
     }
@@ -213,6 +242,7 @@ mod tests {
             let is_new = names.insert(suite.name);
             assert!(is_new, "{}", suite.name);
         }
+        assert!(ONLY_IN_FULL_SWEEP.iter().all(|name| names.contains(name)));
     }
 
     #[test]

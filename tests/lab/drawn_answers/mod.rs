@@ -14,7 +14,7 @@ use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_report::{Check, Harm, JudgedRun, Look, Mode, RemedyKind, write_answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_trace::TraceKind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
@@ -39,8 +39,8 @@ struct Case {
     text: String,
 }
 
-fn cases(short: u64, long: u64) -> impl Iterator<Item = Case> {
-    (0..sweep(short, long)).map(|number| Case {
+fn cases(short: usize, long: u64) -> impl Iterator<Item = Case> {
+    sample(short, 0..long).into_iter().map(|number| Case {
         number,
         rng: Xoshiro256PlusPlus::seed_from_u64(number),
         text: format!("# A case.\nseed = {}\n{CLUSTER}\n", number + 1),
@@ -745,7 +745,7 @@ fn the_sends_of_every_client_expire_in_an_outage_as_configured() {
     const DEFAULT_LIMIT: u64 = 60;
 
     let clients = Vec::from_iter(ClientProfile::all());
-    for mut case in cases(clients.len() as u64, 150) {
+    for mut case in cases(clients.len(), 150) {
         let client = case.alternate(&clients);
         let key = limit_in_outage(client);
         let limit = if client.has(key) { case.draw(25..40) } else { DEFAULT_LIMIT };

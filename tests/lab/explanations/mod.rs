@@ -25,7 +25,7 @@ use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_statement::{Fact, Loss, Mode, Role};
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::{sample, sweep};
 use faultline_trace::Awaited;
 
 fn shipped() -> Vec<Scenario> {
@@ -54,10 +54,10 @@ fn has(story: &Explanation, is_it: impl Fn(&Fact) -> bool) -> bool {
 /// Returns the results in the order of the work. It continues after a failure, so that one run
 /// shows all of them.
 fn in_parallel<T, R: Send>(
-    work: impl Iterator<Item = T> + Send,
+    work: impl IntoIterator<Item = T, IntoIter: Send>,
     task: impl Fn(T) -> R + Sync,
 ) -> Vec<R> {
-    let (waiting, done) = (Mutex::new(work.enumerate()), Mutex::new(Vec::new()));
+    let (waiting, done) = (Mutex::new(work.into_iter().enumerate()), Mutex::new(Vec::new()));
     let next = || lock(&waiting).next();
     for_each(cores(), next, |(nth, item)| {
         let result = catch_unwind(AssertUnwindSafe(|| task(item))).ok();
@@ -175,8 +175,7 @@ fn assert_one_ruling(
 
 #[test]
 fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
-    let seeds = sweep(2, 1_000);
-    in_parallel(1..=seeds, |seed: u64| {
+    in_parallel(sample(2, 1..=1_000), |seed: u64| {
         // Every other seed has a defect, so that some rulings are bugs.
         let defects = if seed.is_multiple_of(2) {
             Defects::NONE.with(Defect::HwFromLeaderLogEnd)
@@ -251,9 +250,11 @@ fn a_known_defect_fails_a_scenario_that_does_not_name_it() {
     );
 }
 
-/// All shipped scenarios in a long sweep, and otherwise some that lose records.
+/// Some scenarios that lose records, and in a long suite a sample of the others.
 fn looked_at() -> Vec<Scenario> {
-    shipped().into_iter().filter(|s| is_long() || STORIES.contains(&s.name.as_str())).collect()
+    let mut all = shipped();
+    all.sort_by_key(|scenario| !STORIES.contains(&scenario.name.as_str()));
+    sample(STORIES.len(), all)
 }
 
 /// What every run of one scenario under one seed must satisfy.

@@ -13,7 +13,7 @@ use faultline_experiment::{Budget, find_causes, with_overrides};
 use faultline_report::{Harm, JudgedRun, Mode, Occurrence};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_statement::words::Language;
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sample_size};
 use itertools::Itertools as _;
 
 use super::cases::{Case, Part};
@@ -197,7 +197,8 @@ fn kinds_to_plant() -> BTreeSet<String> {
 
 #[test]
 fn every_kind_of_fault_is_planted_in_a_valid_scenario() {
-    let cases = (1..=sweep(100, 2_000)).map(Case::of).inspect(|case| _ = case.scenario(None));
+    let cases =
+        sample(100, 1..=2_000).into_iter().map(Case::of).inspect(|case| _ = case.scenario(None));
     assert_eq!(BTreeSet::from_iter(cases.map(|case| case.cause)), kinds_to_plant());
 }
 
@@ -205,7 +206,7 @@ fn every_kind_of_fault_is_planted_in_a_valid_scenario() {
 #[ignore = "long; `cargo xtask test explanations` runs it"]
 fn a_story_ends_at_the_planted_cause() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<usize>().unwrap());
-    let wanted = number("FAULTLINE_CASES").unwrap_or(sweep(400, 2_000));
+    let wanted = number("FAULTLINE_CASES").unwrap_or(sample_size(400, 2_000) as usize);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
     _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();

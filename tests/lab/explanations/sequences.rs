@@ -8,13 +8,13 @@ use faultline_report::JudgedRun;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_statement::{Fact, Mode};
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 
 use super::{explained, has, in_parallel};
 
 #[test]
 fn sends_that_expire_after_an_overtaking_have_its_mode() {
-    let overtaken = in_parallel(1..=sweep(9, 60), check_early_failure);
+    let overtaken = in_parallel(sample(9, 1..=60), check_early_failure);
     assert!(overtaken.contains(&true) && overtaken.contains(&false), "{overtaken:?}");
 }
 

@@ -46,7 +46,7 @@ fn no_error_of_any_request_causes_a_bug_or_a_loss() {
         .filter(|name| Rejection::error_named(name).is_ok());
     let all = errors.flat_map(|error| Rejection::REQUESTS.map(|request| (request, error.clone())));
     // The steps have no factor in common with the number of requests, so each kind has its turn.
-    for (request, error) in all.step_by(faultline_testkit::sweep(127, 1)) {
+    for (request, error) in faultline_testkit::spread_sample(127, all) {
         let fault = format!(
             "do = 'reject-client'\ntarget = 'brokers'\nrequest = '{request:?}'\nerror = '{error}'"
         );

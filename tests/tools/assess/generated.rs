@@ -255,7 +255,7 @@ fn is_single(incident: &str) -> bool {
 #[test]
 fn restarts_agree_with_a_count_of_replicas_and_votes() {
     let mut answers = BTreeSet::new();
-    for cluster in (0..faultline_testkit::sweep(8, 150)).map(Cluster::generate) {
+    for cluster in faultline_testkit::sample(8, 0..150).into_iter().map(Cluster::generate) {
         for node in cluster.nodes().difference(&cluster.dead) {
             let answer = cluster.assess(&format!("--restart {node} --format json"));
             let (report, blockers): (Value, _) =
@@ -290,7 +290,7 @@ fn no_restart_passes_because_the_listing_and_the_quorum_disagree() {
         .map(Cluster::generate)
         .filter(|cluster| cluster.voters[0] == 1 && cluster.dead.is_empty());
     let mut forbidden = 0;
-    for cluster in combined.take(faultline_testkit::sweep(4, 40)) {
+    for cluster in faultline_testkit::sample(4, combined.take(40)) {
         let cluster = Cluster { silent: Some(2), ..cluster };
         for node in
             cluster.nodes().into_iter().filter(|node| !cluster.blockers(&[*node]).is_empty())

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use faultline_protocol::BrokerId;
-use faultline_testkit::sweep;
+use faultline_testkit::sample;
 use faultline_world::{Rng, Time};
 use rand::{RngExt, SeedableRng};
 
@@ -310,7 +310,7 @@ const CHANGES: usize = 9;
 const KINDS: usize = 10;
 #[test]
 fn each_kind_of_scenario_keeps_the_promises_over_a_thousand_seeds() {
-    for seed in 0..sweep(4, 1_000) {
+    for seed in sample(4, 0..1_000) {
         for kind in 0..KINDS {
             let voters = if seed % 4 == 3 { 5 } else { 3 };
             let run = catch_unwind(AssertUnwindSafe(|| play(kind, voters, seed, Neglect::Nothing)));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_protocol::observe::{BatchInfo, LogStartReason};
 use faultline_protocol::{BrokerEpoch, LeaderEpoch, Offset, TopicPartition};
-use faultline_testkit::sweep;
+use faultline_testkit::sample_size;
 use faultline_world::sim::{Change, Pending, Survival};
 use faultline_world::{Disk, Rng, Time};
 use proptest::prelude::*;
@@ -683,7 +683,7 @@ fn cases() -> ProptestConfig {
     let wanted = std::env::var("FAULTLINE_LOG_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig {
         failure_persistence: None,
-        cases: wanted.unwrap_or(sweep(40, 550)),
+        cases: wanted.unwrap_or(sample_size(40, 550)),
         rng_seed: if wanted.is_none() { RngSeed::Fixed(1) } else { RngSeed::Random },
         max_shrink_iters: 4_000,
         ..ProptestConfig::default()

@@ -147,8 +147,15 @@ impl Run<'_> {
     pub(crate) fn is_never_processed(&self, group: Name, partition: Name, value: u64) -> bool {
         let timeline = &self.outcome.timeline;
         let Some(record) = timeline.record(partition, value) else { return false };
-        timeline.deliveries_of(&record).all(|delivery| delivery.group != Some(group))
-            && !self.processed_on_target(group).contains(&value)
+        if timeline.deliveries_of(&record).any(|delivery| delivery.group == Some(group)) {
+            return false;
+        }
+
+        let is_processed_on_target = self.processed_on_target(group).contains(&value);
+        if is_processed_on_target {
+            faultline_judge::Mark::ProcessedOnlyOnTarget.hit();
+        }
+        !is_processed_on_target
     }
 
     /// Whether an operator has reset a group's offset with this event.

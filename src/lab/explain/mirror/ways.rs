@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use faultline_config::mirror::MirrorConfig;
-use faultline_judge::Stored;
+use faultline_judge::{Mark, Stored};
 use faultline_protocol::{Placement, TopicPartition};
 use faultline_scenario::{FailoverOffsets, Mirror};
 use faultline_timeline::Figure;
@@ -342,7 +342,12 @@ impl<'r, 'a> Crossings<'r, 'a> {
 
         // The story tells of the acknowledged copy. A resent record may have been processed in a
         // deleted topic instead.
-        let (_, acked) = self.stored(value).filter(|(of, _)| *of == partition)?;
+        let (stored_in, acked) = self.stored(value)?;
+        if stored_in != partition {
+            Mark::ProcessedInDeletedTopic.hit();
+            return None;
+        }
+
         let distance = match self.translation(began, value) {
             Some((at, translated)) if offset < translated => Distance::Translated(at),
             _ if self.commit_beyond(group, partition, offset.min(acked.offset.0)).is_none() => {

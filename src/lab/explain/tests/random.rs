@@ -35,7 +35,7 @@ const LIVES: &[(&str, &[Harm])] = &[
 proptest! {
     #![proptest_config(ProptestConfig {
         failure_persistence: None,
-        ..ProptestConfig::with_cases(faultline_testkit::sweep(64, 2_000))
+        ..ProptestConfig::with_cases(faultline_testkit::sample_size(64, 2_000))
     })]
 
     #[test]

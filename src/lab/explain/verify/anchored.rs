@@ -8,7 +8,7 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, ErrorName};
 use faultline_scenario::{Action, NetworkAction, Subject};
-use faultline_statement::{Act, Fact, MessageEffect, SendOutcome, Stop, TransactionAct};
+use faultline_statement::{Fact, MessageEffect, SendOutcome, Stop, TransactionAct};
 use faultline_trace::{
     CommandEvent, MemberEvent, OperationError, Phase, TraceEvent, TraceKind, TransactionCall,
     broker_of,
@@ -111,6 +111,8 @@ impl Verifier<'_> {
             (_, TraceKind::Observed(Observation::Controller(change))) => {
                 self.is_change(at, change, fact)
             }
+            (_, TraceKind::Member(step)) => is_true_of_member(fact, step),
+            (_, TraceKind::Command(step)) => is_true_of_program(fact, step),
             (_, TraceKind::Mirror(step)) => super::mirror::says(*step, fact),
             _ => self.said_by(at, event).as_ref() == Some(fact),
         }
@@ -229,8 +231,6 @@ impl Verifier<'_> {
                 };
                 Fact::TransactionCall { id, call }
             }
-            TraceKind::Member(ref step) => said_by_member(step)?,
-            TraceKind::Command(ref step) => said_by_program(step)?,
             TraceKind::Observed(ref observation) => self.said_by_broker(event, observation)?,
             _ => return None,
         })
@@ -462,46 +462,53 @@ fn effect_of(action: &Action) -> Option<(MessageEffect, String)> {
     Some((effect, messages.request.0.clone()))
 }
 
-fn said_by_member(step: &MemberEvent) -> Option<Fact> {
-    Some(match *step {
-        MemberEvent::Placed { partition, offset, by } => {
-            Fact::Placed { partition, offset, by, is_shared: false }
+fn is_true_of_member(fact: &Fact, step: &MemberEvent) -> bool {
+    match (fact, step) {
+        (
+            Fact::Placed { partition, offset, by, is_shared },
+            MemberEvent::Placed { partition: of, offset: at, by: placement },
+        ) => !is_shared && (partition, offset, by) == (of, at, placement),
+        (Fact::PollOverdue, MemberEvent::PollOverdue) => true,
+        (
+            Fact::CommitFailed { error },
+            MemberEvent::CommitFailed { error: got } | MemberEvent::NotAcknowledged { error: got },
+        ) => *error == got.to_string(),
+        (
+            Fact::ProcessingFailed { partition, offset, attempt, then },
+            MemberEvent::ProcessingFailed { partition: of, offset: at, attempt: nth, then: next },
+        ) => (partition, offset, attempt, then) == (of, at, nth, next),
+        (Fact::MemberEnded { closed }, MemberEvent::Ended { closed: was_closed, .. }) => {
+            closed == was_closed
         }
-        MemberEvent::PollOverdue => Fact::PollOverdue,
-        MemberEvent::CommitFailed { error } | MemberEvent::NotAcknowledged { error } => {
-            Fact::CommitFailed { error: error.to_string() }
-        }
-        MemberEvent::ProcessingFailed { partition, offset, attempt, then } => {
-            Fact::ProcessingFailed { partition, offset, attempt, then }
-        }
-        MemberEvent::Ended { closed, .. } => Fact::MemberEnded { closed },
-        _ => return None,
-    })
+        _ => false,
+    }
 }
 
-fn said_by_program(step: &CommandEvent) -> Option<Fact> {
-    let (act, partition, number) = match *step {
-        CommandEvent::Committed { partition, offset } => {
-            return Some(Fact::Committed { partition, offset });
-        }
-        CommandEvent::Launched => (Act::Launched, None, None),
-        CommandEvent::Terminated => (Act::Terminated, None, None),
-        CommandEvent::Aborted => (Act::Aborted, None, None),
-        CommandEvent::Worked => (Act::Worked, None, None),
-        CommandEvent::FailedCall => (Act::FailedCall, None, None),
-        CommandEvent::Exited { code } => (Act::Exited, None, Some(code.into())),
-        CommandEvent::Stamped { age_ms, .. } => (Act::Stamped, None, age_ms.try_into().ok()),
-        CommandEvent::Began { partition, offset } => (Act::Began, Some(partition), Some(offset)),
-        CommandEvent::Fetched { partition, first, .. } => {
-            (Act::Fetched, Some(partition), Some(first))
-        }
-        CommandEvent::AskedToAccept { partition, first, .. } => {
-            (Act::AskedToAccept, Some(partition), Some(first))
-        }
-        CommandEvent::AskedToCommit { partition, offset } => {
-            (Act::AskedToCommit, Some(partition), Some(offset))
-        }
-        _ => return None,
+/// An act has the name of its event, so this compares the names and needs no table of acts.
+fn is_true_of_program(fact: &Fact, step: &CommandEvent) -> bool {
+    let (act, partition, number) = match (fact, step) {
+        (Fact::Program { act, partition, number }, _) => (act, *partition, *number),
+        (
+            Fact::Committed { partition, offset },
+            CommandEvent::Committed { partition: of, offset: at },
+        ) => return (partition, offset) == (of, at),
+        _ => return false,
     };
-    Some(Fact::Program { act, partition, number })
+
+    let described = format!("{step:?}");
+    let has_name = described.split(' ').next() == Some(&format!("{act:?}"));
+    let has_details = match *step {
+        CommandEvent::Began { partition: of, offset }
+        | CommandEvent::AskedToCommit { partition: of, offset }
+        | CommandEvent::Fetched { partition: of, first: offset, .. }
+        | CommandEvent::AskedToAccept { partition: of, first: offset, .. } => {
+            partition == Some(of) && number == Some(offset)
+        }
+        CommandEvent::Exited { code } => partition.is_none() && number == Some(code.into()),
+        CommandEvent::Stamped { age_ms, .. } => {
+            partition.is_none() && number == age_ms.try_into().ok()
+        }
+        _ => partition.is_none() && number.is_none(),
+    };
+    has_name && has_details
 }

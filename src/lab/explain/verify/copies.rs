@@ -171,8 +171,13 @@ impl Copies {
                     {
                         // The copy has survived the power loss, so it lasted as long as the
                         // replica.
+                        Mark::RemovedCopySurvivesPowerLoss.hit();
                         log.changes.pop();
                         log.set(removed, None, None);
+                    }
+
+                    if crc.is_some() && offset < log_start.0 {
+                        Mark::LoadedBelowLogStart.hit();
                     }
 
                     // A broker also loads the stray logs that were moved away while it was down,

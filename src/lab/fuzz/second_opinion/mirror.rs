@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::mirror::MirrorConfig;
-use faultline_judge::Failure;
+use faultline_judge::{Failure, Mark};
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Mirror, Workload};
@@ -277,7 +277,13 @@ impl<'a> Both<'a> {
         let is_below_start =
             |(partition, offset): &Place| starts.get(partition).is_some_and(|start| offset < start);
         let is_deleted = |(partition, value): &RecordId| match self.origins.get(value) {
-            Some(origins) => origins.iter().any(is_below_start),
+            Some(origins) => {
+                let is_deleted = origins.iter().any(is_below_start);
+                if !is_deleted && starts.get(partition) == Some(&i64::MAX) {
+                    Mark::CopiedFromRecreatedTopic.hit();
+                }
+                is_deleted
+            }
             None => is_below_start(&(*partition, 0)),
         };
         self.operations

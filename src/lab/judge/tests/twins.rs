@@ -53,7 +53,7 @@ fn is_noise(events: &str, story: &str) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig {
         failure_persistence: None,
-        ..ProptestConfig::with_cases(faultline_testkit::sweep(3, 60))
+        ..ProptestConfig::with_cases(faultline_testkit::sample_size(3, 60))
     })]
 
     #[test]

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use faultline_judge::Rule;
 use faultline_judge::state::Partition;
+use faultline_judge::{Mark, Rule};
 use faultline_mirror::{Mirror, MirrorStep, Options, Origin, Positions, Relocation, Session};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::{FailoverOffsets, MIRROR, Role, Variant, Workload};
@@ -178,6 +178,7 @@ impl<'a> Remote<'a> {
 
             let is_stuck = source.recorder.state().mirroring.copies == copies_before;
             if is_stuck && self.awaits_halted_partition(&partitions) {
+                Mark::MirrorAwaitsHaltedPartition.hit();
                 break;
             }
             if is_stuck || source.testbed.now() >= bound {

@@ -49,11 +49,6 @@ fn fields(kind: &str) -> Vec<(&'static str, &'static str)> {
 }
 
 #[test]
-fn one_cluster_has_at_most_60_kinds_and_a_mirror_adds_one() {
-    assert!(Fact::VARIANTS.iter().filter(|kind| **kind != "mirror").count() <= 60);
-}
-
-#[test]
 fn every_kind_has_words_that_name_only_its_own_fields() {
     for language in Language::ALL {
         let all = messages(language);

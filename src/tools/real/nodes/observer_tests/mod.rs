@@ -17,7 +17,7 @@ use faultline_report::JudgedRun;
 use faultline_runner::pool::lock;
 use faultline_runner::run::{RunOptions, StartServers, records_of, run_one};
 use faultline_scenario::Scenario;
-use faultline_testkit::sweep;
+use faultline_testkit::{sample, sweep};
 use faultline_trace::machine_of;
 use faultline_trace::outcome::End;
 use itertools::Itertools as _;
@@ -105,7 +105,7 @@ fn generated(profile: Profile, seed: u64) -> Option<Scenario> {
 fn inferred_events_are_the_true_ones() {
     let mut mistakes = Vec::new();
     let mut compared = BTreeMap::<_, usize>::new();
-    for seed in 1..=sweep(40, 300) {
+    for seed in sample(40, 1..=300) {
         let profile = PROFILES[seed as usize % PROFILES.len()];
         let Some(scenario) = generated(profile, seed) else { continue };
 
