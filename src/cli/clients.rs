@@ -1,13 +1,12 @@
 //! `faultline clients`: what the defaults of each client library lose.
 
-use std::fs;
 use std::path::PathBuf;
 
-use anyhow::Context as _;
 use clap::Args;
 use faultline_clients::{Case, Cell, INCIDENTS, Table, profiles};
 use faultline_config::ClientProfile;
 use faultline_report::SCHEMA;
+use faultline_report::folder::OutputFolder;
 use itertools::Itertools as _;
 
 use super::pool;
@@ -69,9 +68,8 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::AsExpected);
     }
 
-    let out = &args.out;
-    let cannot_write = || format!("cannot write the report to {}", out.display());
-    fs::create_dir_all(out).with_context(cannot_write)?;
+    let out = OutputFolder::new(&args.out);
+    out.check(["README.md", "report.json", "clients.svg"])?;
 
     let mut incidents = Vec::new();
     for (_, name) in INCIDENTS {
@@ -90,13 +88,12 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
 
     let table = Table { schema: SCHEMA, command: command(args), cells };
     let json = to_json(&table)?;
-    table.picture().save(out, "clients").with_context(cannot_write)?;
-    fs::write(out.join("README.md"), table.markdown())
-        .and(fs::write(out.join("report.json"), &json))
-        .with_context(cannot_write)?;
+    table.picture().save(&out, "clients")?;
+    out.write("README.md", table.markdown())?;
+    out.write("report.json", &json)?;
 
     print(&if args.format == HumanOrJson::Json { json } else { table.text(stdout_look()) })?;
-    inform(&format!("picture: {}", out.join("clients.svg").display()));
+    inform(&format!("picture: {}", out.path_of("clients.svg").display()));
     let is_complete = table.cells.iter().all(|cell| cell.broken == 0);
     Ok(if is_complete { Exit::AsExpected } else { Exit::Broken })
 }

@@ -1,13 +1,15 @@
 //! `faultline durability`: which value of acks to choose, as advice and one picture.
 
-use std::fs;
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Mutex;
 
 use anyhow::Context as _;
 use clap::Args;
 use faultline_durability::{Cluster, Depth, Durability, OnKafka, Plan, PlanError, Results};
 use faultline_report::SCHEMA;
+use faultline_report::folder::OutputFolder;
+use faultline_runner::pool::lock;
 use faultline_scenario::{Shipped, Source};
 
 use super::pool;
@@ -109,8 +111,8 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
         inform(&format!("note: {note}"));
     }
 
-    let cannot_write = || format!("cannot write the report to {}", args.out.display());
-    fs::create_dir_all(&args.out).with_context(cannot_write)?;
+    let out = OutputFolder::new(&args.out);
+    plan.check_folder(&out)?;
     let on_kafka = OnKafka::read(&args.out)
         .with_context(|| format!("cannot read on-kafka.json in {}", args.out.display()))?;
 
@@ -118,37 +120,15 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
     let seeds = args.seeds.unwrap_or(usual.seeds);
     let schedules = args.schedules.unwrap_or(usual.schedules);
     let depth = Depth { seeds, schedules, samples: usual.samples.min(schedules), ..usual };
-    let pool = pool::of(args.jobs);
 
-    let searched = AtomicUsize::new(0);
-    let search = |setting| {
-        inform(&format!("searching setting {} of {}", setting + 1, plan.settings()));
-        let found = plan.search(setting, depth, &pool);
-        searched.fetch_add(1, Ordering::Relaxed);
-        found
-    };
-    let command = command(args);
-    let measure = || {
-        let searches: Vec<_> = (0..plan.settings()).map(search).collect();
-        inform("choosing the settings");
-        let choices = plan.choices(&searches, depth, &pool);
-        inform("running the incidents");
-        let cells = plan.cells(depth, &pool);
-        let load = plan.load(&pool);
-        Results { schema: SCHEMA, command, seeds, load, searches, choices, cells }
-    };
-    let interrupted = || {
-        Ok(interrupt::say(&format!(
-            "{} of {} settings were searched. Advice needs all searches and incidents, which \
-             take less time with lower --schedules and --seeds.",
-            searched.load(Ordering::Relaxed),
-            plan.settings()
-        )))
-    };
-    let results = interrupt::watch(measure, interrupted);
+    let parts = Parts::default();
+    let results = interrupt::watch(
+        || measure(&plan, depth, args, &out, &parts),
+        || parts.conclude_early(args.format),
+    )?;
 
     let report = Durability { plan: &plan, results: &results, on_kafka: &on_kafka };
-    report.write(&args.out).with_context(cannot_write)?;
+    interrupt::watch(|| report.write(&out), || parts.conclude_early(args.format))?;
     drop(spinner);
 
     print(&match args.format {
@@ -165,6 +145,73 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
     } else {
         Exit::Broken
     })
+}
+
+/// Makes all runs. Each part of the results is announced and saved as soon as it is known.
+fn measure(
+    plan: &Plan,
+    depth: Depth,
+    args: &DurabilityArgs,
+    out: &OutputFolder,
+    parts: &Parts,
+) -> anyhow::Result<Results> {
+    let pool = pool::of(args.jobs);
+
+    inform("Searching for the fewest failures that lose a record.");
+    let mut searches = Vec::new();
+    for setting in 0..plan.settings() {
+        let search = plan.search(setting, depth, &pool);
+        parts.add(plan.keep_search(setting, &search, out)?);
+        searches.push(search);
+    }
+
+    inform("Choosing the settings.");
+    let choices = plan.choices_with(&searches, depth, &pool, &|choice, trial| {
+        match plan.keep_trial(choice, trial, out) {
+            Ok(line) => parts.add(line),
+            // The whole report writes this file again, and fails then.
+            Err(error) => inform(&format!("warning: {error}")),
+        }
+    });
+
+    inform("Running the incidents.");
+    let mut cells = Vec::new();
+    for setting in 0..plan.settings() {
+        let row = plan.row(setting, depth, &pool);
+        parts.add(plan.describe_row(&row));
+        cells.extend(row);
+    }
+
+    let load = plan.load(&pool);
+    let command = command(args);
+    Ok(Results { schema: SCHEMA, command, seeds: depth.seeds, load, searches, choices, cells })
+}
+
+/// The lines about the parts that are done.
+#[derive(Default)]
+struct Parts(Mutex<Vec<String>>);
+
+impl Parts {
+    fn add(&self, line: String) {
+        inform(&format!("  {line}"));
+        lock(&self.0).push(line);
+    }
+
+    /// Prints the parts in place of the report. A terminal already shows them.
+    fn conclude_early(&self, format: HumanOrJson) -> anyhow::Result<Exit> {
+        let lines = lock(&self.0);
+        if format == HumanOrJson::Human && !std::io::stdout().is_terminal() {
+            for line in lines.iter() {
+                print(&format!("{line}\n"))?;
+            }
+        }
+
+        Ok(interrupt::say(&format!(
+            "parts done: {}. Advice needs all of them, which take less time with lower --schedules \
+             and --seeds.",
+            lines.len()
+        )))
+    }
 }
 
 /// The command line, with the options that decide the result.

@@ -1,17 +1,17 @@
 //! `faultline explore` tries each fault at each moment, and finds the fewest failures that lose a
 //! record.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Args;
 use faultline_explore::{Explored, Options, Outcome, Reductions, Round, Space, Tally};
 use faultline_fuzz::shard::{Block, Plan, Shard};
 use faultline_report::chart::counted;
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::quote;
 use faultline_report::{SCHEMA, wrap};
 use faultline_runner::pool::{cores, lock};
@@ -240,6 +240,11 @@ pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     memory::warn(variants.iter().map(|variant| (&scenario, *variant)), jobs);
 
     let out = args.out.clone().unwrap_or_else(|| Path::new("reports/explore").join(&scenario.name));
+    let out = OutputFolder::new(out);
+    if args.shard.is_none() {
+        out.check(["report.json"])?;
+    }
+
     let search = Search {
         command: args.command(),
         text,
@@ -255,7 +260,6 @@ pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         interrupt::watch(|| search.parts(), || Ok(interrupt::say("no schedule was tried")))?;
     drop(spinner);
 
-    fs::create_dir_all(&out).with_context(|| format!("cannot write to {}", out.display()))?;
     match args.shard {
         Some(shard) => interrupt::watch(
             || run_shard(search, &parts, shard, args.jobs, &out),
@@ -277,7 +281,7 @@ fn report_whole(
     parts: &[Part],
     tallies: &[Mutex<Tally>],
     is_cut_short: bool,
-    out: &Path,
+    out: &OutputFolder,
     args: &ExploreArgs,
 ) -> anyhow::Result<Exit> {
     let tallies = tallies.iter().map(|tally| lock(tally).clone()).collect_vec();
@@ -331,7 +335,7 @@ fn run_shard(
     parts: &[Part],
     shard: Shard,
     jobs: Option<u16>,
-    out: &Path,
+    out: &OutputFolder,
 ) -> anyhow::Result<Exit> {
     let pool = pool::of(jobs);
     let stop = stop_on_signal();
@@ -366,9 +370,11 @@ fn run_shard(
 pub fn merge<'a>(
     search: &Search,
     shares: impl Iterator<Item = &'a Share>,
-    out: &Path,
+    out: &OutputFolder,
     format: HumanOrJson,
 ) -> anyhow::Result<Exit> {
+    out.check(["report.json"])?;
+
     let mut tallies = vec![Tally::default(); search.variants.len()];
     for (variant, tally) in shares.flat_map(|share| share.variants.iter().enumerate()) {
         tallies[variant].add(tally);
@@ -389,7 +395,7 @@ fn conclude(
     search: &Search,
     parts: &[Part],
     tallies: &[Tally],
-    out: &Path,
+    out: &OutputFolder,
     format: RunFormat,
     without_findings: Exit,
 ) -> anyhow::Result<Exit> {
@@ -398,7 +404,11 @@ fn conclude(
         let mut variants = Vec::new();
         for (part, tally) in parts.iter().zip(tallies) {
             let name = part.label.as_ref().unwrap_or(&search.name).replace(is_unfit, "_");
-            variants.push(conclude(&part.space, tally, &format!("{}-", out.join(name).display())));
+            variants.push(conclude(
+                &part.space,
+                tally,
+                &format!("{}-", out.path_of(name).display()),
+            ));
         }
         variants
     };
@@ -424,8 +434,10 @@ fn conclude(
         if interrupt::is_interrupted() {
             break;
         }
-        interrupt::watch(|| explored::write_witness(witness, Path::new("")), || Ok(exit))
-            .with_context(|| format!("cannot write to {}", out.display()))?;
+        interrupt::watch(
+            || explored::write_witness(witness, &OutputFolder::current()),
+            || Ok(exit),
+        )?;
         inform(&format!("report: {}", witness.page()));
     }
     Ok(exit)
@@ -435,18 +447,15 @@ fn conclude(
 fn report(
     search: &Search,
     variants: &[Explored],
-    out: &Path,
+    out: &OutputFolder,
     format: RunFormat,
     without_findings: Exit,
 ) -> anyhow::Result<Exit> {
     let json = to_json(&Report { schema: SCHEMA, command: &search.command, variants })?;
-    let cannot_write = || format!("cannot write to {}", out.display());
-    fs::create_dir_all(out)
-        .and_then(|()| fs::write(out.join("report.json"), &json))
-        .with_context(cannot_write)?;
+    out.write("report.json", &json)?;
     let witnesses = || variants.iter().flat_map(Explored::witnesses);
     for witness in witnesses() {
-        fs::write(&witness.file, &witness.scenario).with_context(cannot_write)?;
+        OutputFolder::current().write(&witness.file, &witness.scenario)?;
     }
 
     let mut text = variants.iter().map(|variant| explored::text(variant, stdout_look())).join("\n");

@@ -1,7 +1,8 @@
 //! Ends a command on Ctrl-C.
 //!
-//! Work looks at a flag between its runs. But one run, or its verdict, can take minutes. So
-//! [`watch`] does not wait for it: it reports what is known, and ends the process.
+//! The first signal [interrupts](faultline_runner::interrupt) all simulations. [`watch`] then lets
+//! the command report what is known, and ends the process. Judging a large run can take long too,
+//! so it waits only a moment for the work to end.
 
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,15 +10,14 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{panic, process, thread};
 
+use faultline_runner::interrupt;
+
 use super::{Exit, complain, inform, pool, stop_signal};
 
 const CHECKED_EVERY: Duration = Duration::from_millis(25);
 
-/// The time that interrupted work gets to end by itself. It is enough for a usual run, and two
-/// such waits stay well below a second.
+/// The time that interrupted work gets to end by itself. Two such waits stay well below a second.
 const GRACE: Duration = Duration::from_millis(300);
-
-static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. The caller
 /// may set it too. A second signal exits at once.
@@ -39,7 +39,7 @@ fn listen(stop: &AtomicBool) {
             process::exit(Exit::Broken as i32);
         }
 
-        IS_INTERRUPTED.store(true, Ordering::Relaxed);
+        interrupt::request();
         stop.store(true, Ordering::Relaxed);
         pool::hide_bars();
         inform("Stopping. A second signal ends the program without a report.");
@@ -47,11 +47,11 @@ fn listen(stop: &AtomicBool) {
 }
 
 pub fn is_interrupted() -> bool {
-    IS_INTERRUPTED.load(Ordering::Relaxed)
+    interrupt::is_requested()
 }
 
-/// Returns the result of `work`. If that does not end soon after Ctrl-C, this calls `report` while
-/// the work is still running, and ends the process with its exit code.
+/// Returns the result of `work`. If Ctrl-C interrupts one of its runs, or the work does not end
+/// soon after it, this calls `report` and ends the process with its exit code.
 pub fn watch<T: Send>(
     work: impl FnOnce() -> T + Send,
     report: impl FnOnce() -> anyhow::Result<Exit>,
@@ -64,20 +64,30 @@ pub fn watch<T: Send>(
     thread::scope(|scope| {
         let worker = scope.spawn(move || {
             let _running = running;
-            work()
+            interrupt::catch(work)
         });
 
         while outlasts(CHECKED_EVERY) {
             if is_interrupted() && outlasts(GRACE) {
-                let exit = report().unwrap_or_else(|error| {
-                    complain(&format!("{error:#}"));
-                    Exit::Usage
-                });
-                process::exit(exit as i32);
+                exit_after(report);
             }
         }
-        worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload))
+        let result = worker.join().unwrap_or_else(|payload| panic::resume_unwind(payload));
+        result.unwrap_or_else(|| exit_after(report))
     })
+}
+
+fn exit_after(report: impl FnOnce() -> anyhow::Result<Exit>) -> ! {
+    let exit = or_undecided(report).unwrap_or_else(|error| {
+        complain(&format!("{error:#}"));
+        Exit::Usage
+    });
+    process::exit(exit as i32)
+}
+
+/// Returns the result of a command, unless Ctrl-C ends a run for which it has no other plan.
+pub fn or_undecided(command: impl FnOnce() -> anyhow::Result<Exit>) -> anyhow::Result<Exit> {
+    interrupt::catch(command).unwrap_or_else(|| Ok(say("the command has no result")))
 }
 
 /// Says how far an interrupted command has got.

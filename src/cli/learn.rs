@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use faultline_report::folder::OutputFolder;
 use faultline_scenario::{Shipped, ShippedScenario};
 use faultline_teach::homework;
 use faultline_teach::lesson::{self, Lesson, course};
@@ -103,7 +104,8 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         if !differences.is_empty() {
             inform("The page shows the changed run. Its texts may no longer be true.");
         }
-        write(&path, &lesson.page(&tabs, number.map(|number| (number, last)), None))?;
+        let page = lesson.page(&tabs, number.map(|number| (number, last)), None);
+        OutputFolder::current().write(&path, page)?;
     }
 
     inform(&format!("lesson: {}", path.display()));
@@ -114,15 +116,14 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 }
 
 fn write_course(directory: &Path, shipped: Shipped) -> anyhow::Result<()> {
-    course::files(shipped)?.iter().try_for_each(|(name, text)| write(&directory.join(name), text))
-}
+    let folder = OutputFolder::new(directory);
+    let files = course::files(shipped)?;
+    folder.check(files.iter().map(|(name, _)| name))?;
 
-fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = path
-        .parent()
-        .map_or(Ok(()), std::fs::create_dir_all)
-        .and_then(|()| std::fs::write(path, text));
-    written.with_context(|| format!("cannot write {}", path.display()))
+    for (name, text) in &files {
+        folder.write(name, text)?;
+    }
+    Ok(())
 }
 
 fn list(lessons: &[&ShippedScenario]) -> anyhow::Result<String> {

@@ -339,7 +339,9 @@ pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     if !matches!(command, Command::Tool(Tool::Serve(_))) {
         faultline_allocator::keep_memory();
     }
-    let exit = execute(command).unwrap_or_else(|error| {
+    faultline_report::Version::set_build(BUILD);
+
+    let exit = interrupt::or_undecided(|| execute(command)).unwrap_or_else(|error| {
         match error.downcast_ref::<ScenarioError>() {
             Some(mistakes) => print_errors(mistakes),
             None => complain(&format!("{error:#}")),
@@ -384,8 +386,11 @@ fn schema() -> anyhow::Result<Exit> {
 
 /// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
 pub fn print(text: &str) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+    let write = || {
+        let mut out = io::stdout().lock();
+        out.write_all(text.as_bytes()).and_then(|()| out.flush())
+    };
+    match pool::above_bars(write) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }

@@ -9,13 +9,14 @@ use clap::Args;
 use faultline_fuzz::campaign::{Campaign, Tally};
 use faultline_fuzz::coverage::Discovery;
 use faultline_fuzz::shard::{Joined, Kept, Plan, REAL_CAMPAIGN, join};
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::Neighbours;
 use faultline_search_report::campaign::{FailureReport, Report};
 use faultline_search_report::found;
 use serde::Deserialize;
 
 use super::explore::{self, Search};
-use super::fuzz::{exit, write_page};
+use super::fuzz::{exit, save_example, write_page};
 use super::{BUILD, Exit, HumanOrJson, announce_report, inform, pool, print};
 
 /// Join the shards of a campaign, and shrink each failure once.
@@ -58,8 +59,8 @@ pub struct MergeArgs {
 
 impl MergeArgs {
     /// The directory for the result.
-    pub fn out(&self) -> &Path {
-        self.out.as_ref().unwrap_or(&self.directories[0])
+    pub fn out(&self) -> OutputFolder {
+        OutputFolder::new(self.out.as_ref().unwrap_or(&self.directories[0]))
     }
 }
 
@@ -98,7 +99,7 @@ pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
             let shards = read::<Search>(args)?;
             let (search, blocks) = join_all(args, &shards)?;
             let shares = blocks.into_iter().map(|(_, block)| &block.result);
-            explore::merge(search, shares, args.out(), args.format)
+            explore::merge(search, shares, &args.out(), args.format)
         }
         plan => unreachable!("the second program merges {plan}"),
     }
@@ -120,22 +121,24 @@ fn merge_campaign(
     args: &MergeArgs,
     shards: &BTreeMap<String, Kept<Campaign>>,
 ) -> anyhow::Result<Exit> {
-    let out = args.out();
+    let out = &args.out();
     let (campaign, blocks) = join_all(args, shards)?;
     if let Some(own) = &campaign.own {
         super::tools::hand_over_for([&own.scenario()?])?;
     }
 
+    out.check(["report.json", "report.html", "campaign.svg", "coverage.svg"])?;
+
     let discovery =
         Discovery::of(blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
-    let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
+    let known = if args.known.is_empty() { None } else { Some(known(&args.known, out.path())?) };
 
     if !tally.found.is_empty() {
         inform(&format!("failures to shrink: {}, up to a minute each", tally.found.len()));
     }
     let shrunk = faultline_runner::table::map(&pool::of(args.jobs), tally.found.len(), |at| {
-        FailureReport::shrunk(&tally.found[at], campaign)
+        FailureReport::shrunk(&tally.found[at], campaign, &|_| ())
     });
 
     let mut failures = Vec::new();
@@ -145,19 +148,17 @@ fn merge_campaign(
         *count += 1;
         let stem = file.name.trim_end_matches(".toml");
         let name = if *count == 1 { stem.to_owned() } else { format!("{stem}-{count}") };
-        write_failure(&mut failure, out, &name, &file)
-            .with_context(|| format!("cannot write to {}", out.display()))?;
+        write_failure(&mut failure, out, &name, &file)?;
         failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
         failures.push(failure);
     }
 
     let mut report = Report::of(campaign, &tally, failures);
     report.coverage = Some(discovery);
-    report.add_examples(campaign, &tally, |name, text| super::fuzz::save(out, name, text))?;
-    let page = out.join("report.html");
-    fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
+    report.add_examples(campaign, &tally, |name, text| save_example(out, name, text))?;
+    out.write("report.json", report.json())?;
     report.charts().iter().try_for_each(|(name, picture)| picture.save(out, name))?;
-    fs::write(&page, report.page(&command(args))?)?;
+    let page = out.write("report.html", report.page(&command(args))?)?;
 
     print(&match args.format {
         HumanOrJson::Human => report.text(),
@@ -230,13 +231,11 @@ fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>
 /// Writes a failure's scenario and its page.
 fn write_failure(
     failure: &mut FailureReport,
-    out: &Path,
+    out: &OutputFolder,
     name: &str,
     file: &found::File,
 ) -> anyhow::Result<()> {
-    let path = out.join(format!("found/{name}.toml"));
-    fs::create_dir_all(out.join("found"))?;
-    fs::write(&path, &file.text)?;
+    let path = out.write(format!("found/{name}.toml"), &file.text)?;
 
     let neighbours = Neighbours { home: Some("../../report.html"), picture: "../../campaign.svg" };
     let jobs = 1;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use anyhow::Context as _;
 use faultline_experiment::{
@@ -12,15 +12,17 @@ use faultline_experiment::{
 };
 use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::{self, Origin, Packing};
 use faultline_report::{
     Detail, FirstAnswer, JudgedRun, Report, Row, Text, Verdict, count, human, is_harmless, junit,
     junit_of_interrupted, run_name,
 };
+use faultline_runner::interrupt::catch;
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::results::Reference;
 use faultline_runner::run::{RunOptions, records_of, run_one, scheduled_length};
-use faultline_scenario::{Scenario, ScenarioError, Shipped};
+use faultline_scenario::{SavedScenario, Scenario, ScenarioError, Shipped};
 use itertools::Itertools as _;
 use tracing::level_filters::LevelFilter;
 
@@ -31,7 +33,9 @@ use super::{
 };
 
 pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    let Some(scenarios) = load(&args.paths, &args.choice, shipped)? else { return Ok(Exit::Usage) };
+    let Some(Loaded { scenarios, texts }) = load(&args.paths, &args.choice, shipped)? else {
+        return Ok(Exit::Usage);
+    };
     args.logging.start(LevelFilter::OFF)?;
     let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
     faultline_allocator::expect_records(records.unwrap_or(0));
@@ -53,22 +57,21 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let text = match &scenarios[..] {
         // Experiments take hundreds of runs, which is too slow for a command.
         [only] if !args.no_experiments && !only.variants[0].has_commands() => {
-            let (text, _) = choice::read(&shipped.find(Path::new(&only.file))?, &args.choice.set)?;
-            Some(text)
+            Some(texts[0].clone())
         }
         _ => None,
     };
-    if Packing::of(scenarios.len()) == Packing::Compact {
-        let base = base(args.out.as_deref());
-        files::write_shared(&base)
-            .with_context(|| format!("cannot write the report to {}", base.display()))?;
-    }
-
     let writer = Writer::new(&args, &scenarios, &tasks, text, jobs);
+    writer.prepare_folders()?;
+
+    let saved = scenarios.iter().zip(&texts);
+    let saved =
+        saved.map(|(scenario, text)| Arc::new(SavedScenario::of(scenario, text))).collect_vec();
     let simulate_all = || {
         pool::run_until(&tasks, args.jobs, stop, |index, task| {
             let (mut report, outcome) = simulate(&scenarios[task.scenario], task, shipped);
             report.overrides.clone_from(&args.choice.set);
+            report.saved = Some(saved[task.scenario].clone());
             writer.take(index, report, outcome);
         });
         logging::stop();
@@ -127,8 +130,9 @@ fn complete(mut first: Option<FirstAnswer>, writer: &Writer<'_>) -> anyhow::Resu
     };
     interrupt::watch(|| writer.read_outcomes(), without_files);
 
-    writer.experiment();
-    writer.try_seeds();
+    // After Ctrl-C, the report has the results that these had until then.
+    catch(|| writer.experiment());
+    catch(|| writer.try_seeds());
     print_rest(first, writer)?;
 
     let (reports, page) = writer.finish()?;
@@ -193,16 +197,27 @@ fn print_for_programs(
     Ok(())
 }
 
+/// The scenarios of a command line, with the changes of `--set`.
+pub struct Loaded {
+    pub scenarios: Vec<Scenario>,
+    /// The text of each, as it was when the command began.
+    pub texts: Vec<String>,
+}
+
 /// Loads every scenario. If any of them has errors, it prints all errors and returns `None`.
 pub fn load(
     paths: &[PathBuf],
     choice: &Choice,
     shipped: Shipped,
-) -> anyhow::Result<Option<Vec<Scenario>>> {
+) -> anyhow::Result<Option<Loaded>> {
     let mut loaded = Vec::new();
+    let mut texts = Vec::new();
     for source in shipped.find_all(paths)? {
         match choice::read(&source, &choice.set) {
-            Ok((_, scenario)) => loaded.push(Ok(scenario)),
+            Ok((text, scenario)) => {
+                texts.push(text);
+                loaded.push(Ok(scenario));
+            }
             Err(error) => loaded.push(Err(error.downcast::<ScenarioError>()?)),
         }
     }
@@ -232,7 +247,9 @@ pub fn load(
             }
         }
     }
-    Ok(loaded.into_iter().map(Result::ok).collect())
+
+    let scenarios: Option<Vec<Scenario>> = loaded.into_iter().map(Result::ok).collect();
+    Ok(scenarios.map(|scenarios| Loaded { scenarios, texts }))
 }
 
 /// The runs of all scenarios. It is an error if all of them lack the chosen variant.
@@ -338,6 +355,17 @@ impl<'a> Writer<'a> {
             unexamined: Mutex::default(),
             failed: Mutex::default(),
         }
+    }
+
+    /// Fails if a report could not be written, and otherwise writes what several reports share.
+    fn prepare_folders(&self) -> anyhow::Result<()> {
+        for scenario in 0..self.scenarios.len() {
+            files::check(&self.folder(scenario), self.args.keep())?;
+        }
+        if self.scenarios.len() > 1 {
+            files::begin_combined(&base(self.args.out.as_deref()))?;
+        }
+        Ok(())
     }
 
     /// Collects a finished run. It keeps the details of only one run of each variant, see [`Rank`].
@@ -504,7 +532,7 @@ impl<'a> Writer<'a> {
 
         let budget = Budget::RUN.part(2, count.max(2) as u64);
         let jobs = memory::fitting_jobs(scenario, self.jobs);
-        let workers = Workers::new(jobs, Some(stop_on_signal()));
+        let workers = Workers::new(jobs);
         let _spinner = pool::spinner_of_experiments(workers.clone());
 
         let waiting = Mutex::new(damaged);
@@ -539,7 +567,7 @@ impl<'a> Writer<'a> {
         let scenario = &self.scenarios[0];
         let budget = Budget::for_seeds(self.tasks.len());
         let jobs = memory::fitting_jobs(scenario, self.jobs);
-        let workers = Workers::new(jobs, Some(stop_on_signal()));
+        let workers = Workers::new(jobs);
         let _spinner = pool::spinner_of_experiments(workers.clone());
 
         let reports = lock(&self.collected[0]).reports.clone();
@@ -565,13 +593,11 @@ impl<'a> Writer<'a> {
         let mut reports: Vec<JudgedRun> =
             std::mem::take(&mut collected.reports).into_values().collect();
 
-        let directory = self.directory(scenario);
+        let folder = self.folder(scenario);
         let neighbours = if self.scenarios.len() == 1 { files::UNLISTED } else { files::LISTED };
         let packing = Packing::of(self.scenarios.len());
-        let written = files::write(&directory, &mut reports, kept, neighbours, packing)
-            .with_context(|| format!("cannot write the report to {}", directory.display()));
-        if let Err(error) = written {
-            lock(&self.failed).get_or_insert(error);
+        if let Err(error) = files::write(&folder, &mut reports, kept, neighbours, packing) {
+            lock(&self.failed).get_or_insert(error.into());
         }
 
         collected.reports = places.into_iter().zip(reports).collect();
@@ -594,22 +620,22 @@ impl<'a> Writer<'a> {
             }
             let from = reports.len();
             reports.extend(std::mem::take(&mut collected.reports).into_values());
-            done.push((from..reports.len(), self.directory(scenario)));
+            done.push((from..reports.len(), self.folder(scenario)));
         }
 
         if let Some(error) = lock(&self.failed).take() {
             return Err(error);
         }
         if self.scenarios.len() == 1 {
-            return Ok((reports, done.first().map(|(_, directory)| directory.join("report.html"))));
+            return Ok((reports, done.first().map(|(_, folder)| folder.path_of("report.html"))));
         }
 
         // In the combined report, the paths of recordings are relative to its own directory.
         let base = base(self.args.out.as_deref());
         let mut located = reports.clone();
         let mut rows = Vec::new();
-        for (range, directory) in done {
-            let locate = |name: &str| below(&base, &directory.join(name));
+        for (range, folder) in done {
+            let locate = |name: &str| below(&base, &folder.path_of(name));
             for JudgedRun { recording, .. } in &mut located[range.clone()] {
                 recording.trace = recording.trace.as_deref().map(locate);
                 recording.history = recording.history.as_deref().map(locate);
@@ -619,18 +645,17 @@ impl<'a> Writer<'a> {
 
         let origin = origin(self.args, self.scenarios);
         let json = Packing::of(self.scenarios.len()).json(&Report::of(&located))?;
-        files::write_combined(&base, &json, &rows, origin)
-            .with_context(|| format!("cannot write the report to {}", base.display()))?;
-        Ok((reports, Some(base.join("index.html"))))
+        files::write_combined(&base, &json, &rows, origin)?;
+        Ok((reports, Some(base.path_of("index.html"))))
     }
 
     /// Returns `--out` for a single scenario, and a directory below it for each of several. The
     /// default is `reports/<scenario>`. Files with the same name in different directories get a
     /// number.
-    fn directory(&self, scenario: usize) -> PathBuf {
+    fn folder(&self, scenario: usize) -> OutputFolder {
         let out = self.args.out.as_deref();
         if let (Some(out), [_]) = (out, self.scenarios) {
-            return out.to_owned();
+            return OutputFolder::new(out);
         }
 
         let folder_of = |scenario: &Scenario| folders::of_scenario(out, &scenario.name);
@@ -640,7 +665,7 @@ impl<'a> Writer<'a> {
         if earlier > 0 {
             folder.as_mut_os_string().push(format!("-{}", earlier + 1));
         }
-        folder
+        OutputFolder::new(folder)
     }
 }
 
@@ -659,10 +684,10 @@ fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
 }
 
 /// Returns the path of a file relative to `base`.
-pub fn below(base: &Path, file: &Path) -> String {
-    file.strip_prefix(base).unwrap_or(file).display().to_string()
+pub fn below(base: &OutputFolder, file: &Path) -> String {
+    file.strip_prefix(base.path()).unwrap_or(file).display().to_string()
 }
 
-fn base(out: Option<&Path>) -> PathBuf {
-    out.map_or_else(|| PathBuf::from(folders::REPORTS), Path::to_owned)
+fn base(out: Option<&Path>) -> OutputFolder {
+    OutputFolder::new(out.unwrap_or(Path::new(folders::REPORTS)))
 }

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
+use faultline_report::folder::OutputFolder;
 use faultline_runner::pool::lock;
 
 use super::{BUILD, Exit, inform, print};
+
+const NO_SHARD: &str = "this is not the file of a shard";
 
 /// Reports a shard whose last runs have outlasted Ctrl-C.
 pub(crate) fn interrupted() -> Exit {
@@ -39,14 +42,14 @@ impl<P: Plan> Log<P> {
     pub fn open(
         plan: P,
         shard: Shard,
-        directory: &Path,
+        folder: &OutputFolder,
         stop: &'static AtomicBool,
     ) -> anyhow::Result<Log<P>> {
         let head = Head::of(plan, shard, BUILD.to_owned());
-        let path = directory.join(head.file_name());
+        let path = folder.path_of(head.file_name());
         let place = || path.display().to_string();
-        fs::create_dir_all(directory).with_context(place)?;
-        let (file, kept) = open(&path, head).with_context(place)?;
+        let file = folder.open_log(&head.file_name())?;
+        let (file, kept) = resume(file, head).with_context(place)?;
 
         if !kept.blocks.is_empty() {
             inform(&format!(
@@ -105,17 +108,17 @@ impl<P: Plan> Log<P> {
     }
 }
 
-/// Opens a shard's file for appending after its last complete line. A new file gets its header.
-fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> {
-    let mut file = File::options().read(true).append(true).create(true).open(path)?;
+/// Prepares a shard's file for appending after its last complete line. A new file gets its header.
+fn resume<P: Plan>(mut file: File, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> {
     wait_for_others(&file);
 
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
-    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes))
-        .context("this is not the file of a shard")?;
+    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes)).context(NO_SHARD)?;
     let Some(kept) = kept else {
+        // A killed shard may have left a part of its header. Any other text is somebody else's.
         let text = line(&head);
+        ensure!(text.as_bytes().starts_with(&bytes), NO_SHARD);
         file.set_len(0)?;
         file.write_all(text.as_bytes())?;
         return Ok((file, Kept { head, blocks: Vec::new(), length: text.len() }));

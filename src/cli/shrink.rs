@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use clap::Args;
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
 use faultline_fuzz::single;
+use faultline_report::folder::OutputFolder;
 use faultline_report::{Expectations, JudgedRun, SCHEMA, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped, parse_duration};
@@ -62,6 +62,9 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let (_, mut scenario) = super::choice::read(&shipped.find(&args.scenario)?, &args.choice.set)?;
     super::tools::hand_over_for([&scenario])?;
     scenario.seed = args.choice.seed.unwrap_or(scenario.seed);
+    let out =
+        args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
+    OutputFolder::current().check([&out])?;
 
     let singles =
         args.choice.variants(&scenario)?.into_iter().filter_map(|index| single(&scenario, index));
@@ -83,12 +86,7 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let shrunk = shrink::shrink(&single, failure, &shrink::unexpected, budget);
 
     let file = found::file(&shrunk, Origin::File(&args.scenario.display().to_string()));
-    let out =
-        args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
-    if let Some(directory) = out.parent() {
-        std::fs::create_dir_all(directory).with_context(|| out.display().to_string())?;
-    }
-    std::fs::write(&out, &file.text).with_context(|| out.display().to_string())?;
+    OutputFolder::current().write(&out, &file.text)?;
 
     let exit = match file.verdict {
         Verdict::AsExpected | Verdict::Unexpected => Exit::Unexpected,

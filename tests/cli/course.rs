@@ -91,11 +91,11 @@ fn the_committed_pages_are_those_of_today() {
             saved.join(&name),
         );
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
-            fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it is writable");
-            content
-                .as_ref()
-                .map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it))
-                .expect("it is writable");
+            let folder = faultline_report::folder::OutputFolder::new(&saved);
+            match &content {
+                Some(content) => _ = folder.write(&name, content).expect("it is writable"),
+                None => folder.remove(&name).expect("it is writable"),
+            }
         }
         let is_current = fs::read(&path).ok() == content;
         assert!(

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use faultline_durability::{
     Cluster, Confirmation, Depth, Durability, Inversion, OnKafka, Plan, Results,
 };
+use faultline_report::folder::{MANIFEST, OutputFolder};
 use faultline_report::{Language, Look, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::IN_TURN;
@@ -41,7 +42,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
         let name = PathBuf::from(entry.file_name());
         if entry.path().is_dir() {
             all.extend(files(&entry.path()).iter().map(|below| name.join(below)));
-        } else {
+        } else if entry.file_name() != MANIFEST {
             all.push(name);
         }
     }
@@ -53,7 +54,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 fn the_files_follow_from_the_results() {
     let ((plan, results, on_kafka), fresh) = (saved(), tempfile::tempdir().unwrap());
     let report = Durability { plan: &plan, results: &results, on_kafka: &on_kafka };
-    report.write(fresh.path()).expect("it can be written");
+    report.write(&OutputFolder::new(fresh.path())).expect("it can be written");
     // Of a loss, only the scenario and the page are committed.
     let is_committed = |name: &&PathBuf| match name.components().count() {
         ..=2 => true,
@@ -66,7 +67,7 @@ fn the_files_follow_from_the_results() {
         let text = crate::committed::form_of(&format!("durability/{name}"), text);
         // A new template or version needs no new search.
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
-            fs::write(path(name), &text).expect("the report can be written");
+            OutputFolder::current().write(path(name), &text).expect("the report can be written");
         }
         assert!(
             fs::read(path(name)).is_ok_and(|saved| saved == text),

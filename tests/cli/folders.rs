@@ -64,3 +64,21 @@ fn lessons_and_searches_have_folders_of_their_own() {
         assert_spares_committed_files(line, tempfile::tempdir().unwrap().path());
     }
 }
+
+/// Otherwise the chores that write these reports again would refuse to.
+#[test]
+fn the_committed_reports_count_as_written_by_faultline() {
+    let reports = Path::new(env!("FAULTLINE_ROOT")).join("reports");
+    let mut folders =
+        ["clients", "durability", "example", "lessons"].map(|name| reports.join(name)).to_vec();
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).unwrap().flatten() {
+            let name = entry.file_name().into_string().unwrap();
+            if entry.path().is_dir() {
+                folders.push(entry.path());
+            } else if !name.starts_with('.') && name != "on-kafka.json" {
+                faultline_report::folder::OutputFolder::new(&folder).check([name]).unwrap();
+            }
+        }
+    }
+}

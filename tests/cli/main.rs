@@ -11,6 +11,7 @@ mod durability;
 mod encoding;
 mod folders;
 mod gate;
+mod replay;
 mod scenarios;
 mod simulations;
 mod usage;

@@ -103,6 +103,15 @@ fn json_is_alone_on_stdout_and_names_what_happened() {
     }
 }
 
+/// Moves the fault of the first scenario in a report, so that its runs no longer repeat.
+fn change_saved_scenario(folder: &Path) {
+    let file = folder.join("report.json");
+    let mut report: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let saved = &mut report["scenarios"][0]["text"];
+    *saved = saved.as_str().unwrap().replace(">= 50", ">= 60").into();
+    fs::write(file, report.to_string()).unwrap();
+}
+
 #[test]
 fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -113,19 +122,14 @@ fn replay_repeats_a_run_or_names_the_first_event_that_differs() {
         let same = faultline(&["replay", report, "--no-experiments"], dir);
         assert_eq!(code(&same), 0, "{}{}", text(&same.stdout), text(&same.stderr));
     }
-    // Another scenario under the same name is another run.
-    write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#).replace(">= 50", ">= 60"));
+
+    change_saved_scenario(&dir.join("out"));
     let other = faultline(&["replay", "out/report.json"], dir);
     assert_eq!(code(&other), 1, "{}{}", text(&other.stdout), text(&other.stderr));
     let said = text(&other.stdout) + &text(&other.stderr);
     assert!(said.contains("the first difference is among events 1 to "), "{said}");
     write(dir, "broken.json", "{");
     assert_eq!(code(&faultline(&["replay", "broken.json"], dir)), 2);
-
-    fs::remove_file(dir.join("good.toml")).expect("the scenario exists");
-    let orphaned = faultline(&["replay", "out"], dir);
-    assert_eq!(code(&orphaned), 2);
-    assert!(text(&orphaned.stderr).contains("the report was made from `good.toml`"));
 }
 
 #[test]
@@ -157,7 +161,7 @@ fn replay_confirms_every_seed_and_explains_one_run_of_each_scenario() {
     assert_eq!(unsaved["confirmed"], 0);
 
     // A run that differs is neither explained nor exported.
-    write(dir, "a.toml", &scenario("lost-write = 0").replace(">= 50", ">= 60"));
+    change_saved_scenario(&dir.join("reports"));
     let changed = replay("reports", 1);
     assert_eq!(changed["confirmed"], 2);
     assert_eq!(changed["runs"][0]["file"], "b.toml");
@@ -420,8 +424,8 @@ fn replay_runs_a_reported_seed_again_and_tells_the_fate_of_its_records() {
             "{wrong:?}"
         );
     }
-    // What was run is gone: it cannot be run again.
-    write(dir, "good.toml", &scenario(r#"lost-write = "> 0""#).replace(">= 50", ">= 60"));
+
+    change_saved_scenario(&dir.join("out"));
     let stale = faultline(&["replay", "out/report.json", "--seed", "2"], dir);
     assert_eq!(code(&stale), 1);
     assert!(text(&stale.stdout).starts_with("good.toml - seed 2: the run differs"), "{stale:?}");

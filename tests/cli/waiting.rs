@@ -43,7 +43,8 @@ impl Running {
 
         let child = Command::new(env!("CARGO_BIN_EXE_faultline"))
             .args(arguments.split(' '))
-            .args(["--out", "out", "--lang", "en"])
+            .args(["--lang", "en"])
+            .args(if arguments.starts_with("replay") { &[][..] } else { &["--out", "out"] })
             .current_dir(directory.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -105,7 +106,8 @@ fn ctrl_c_ends_one_long_simulation_within_a_second() {
     let cases = [
         ("run own.toml", "interrupted: 0 of 1 runs were done"),
         ("explore own.toml", "interrupted: no schedule was tried"),
-        ("durability", "of 6 settings were searched"),
+        ("replay own.toml", "interrupted: 0 of 1 runs were repeated"),
+        ("durability", "interrupted: parts done: "),
     ];
     for (command, known) in cases {
         let mut running = Running::start(&format!("{command} --jobs 1"), ENDLESS);
@@ -174,11 +176,90 @@ fn an_interrupted_search_saves_its_findings_without_shrinking_them() {
     assert_eq!(again.child.wait().unwrap().code(), Some(0), "{answer}");
 }
 
+/// Reads a pipe until a line has this text, and returns all that it has read.
+fn read_until(pipe: &mut impl BufRead, wanted: &str) -> String {
+    let mut text = String::new();
+    while !text.contains(wanted) {
+        assert_ne!(pipe.read_line(&mut text).unwrap(), 0, "no `{wanted}` in: {text}");
+    }
+    text
+}
+
+/// Nearly any schedule breaks it, and each run takes long enough to be interrupted.
+const FRAGILE: &str = "# No record is lost.
+topic = [{ name = 'orders', partitions = 6, replication-factor = 3 }]
+workload = [{ kind = 'produce', topic = 'orders', records = 10000, rate = 500, acks = 0 }]
+tolerate = { machines = 1 }
+expect.'*' = { lost = 0 }
+";
+
+#[test]
+fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far() {
+    let mut running = Running::start("fuzz own.toml --failures 1 --format json --jobs 1", FRAGILE);
+    let mut stderr = BufReader::new(running.child.stderr.take().unwrap());
+    let said = read_until(&mut stderr, "Shrinking");
+
+    let name = said.split_whitespace().find_map(|word| word.strip_prefix("out/")).expect(&said);
+    let name = name.trim_end_matches('.');
+    let drawn = running.read(name).unwrap();
+    let faults = |text: &str| text.matches("[[fault]]").count();
+    while faults(&running.read(name).unwrap()) == faults(&drawn) {
+        thread::sleep(Duration::from_millis(1));
+    }
+    running.press_ctrl_c();
+
+    let report: serde_json::Value =
+        serde_json::from_reader(running.child.stdout.take().unwrap()).unwrap();
+    assert_eq!(running.child.wait().unwrap().code(), Some(1));
+    assert_eq!(report["failures"][0]["scenario"], format!("out/{name}"));
+
+    let smallest = running.read(name).unwrap();
+    assert!(faults(&smallest) < faults(&drawn));
+    let mut again = Running::start("run own.toml --no-experiments --format json", &smallest);
+    let run: serde_json::Value =
+        serde_json::from_reader(again.child.stdout.take().unwrap()).unwrap();
+    assert_eq!(run["runs"][0]["claim"], "refuted");
+}
+
+#[test]
+fn replay_prints_the_harm_before_its_experiments_and_the_story_after_ctrl_c() {
+    let fault = "fault = [{ at = '5s', do = 'crash', target = 'leader(orders-0)', for = '5s' }]";
+    let mut running = Running::start("replay own.toml --jobs 1", &format!("{FRAGILE}{fault}"));
+    let mut stdout = BufReader::new(running.child.stdout.take().unwrap());
+    read_until(&mut stdout, "Why");
+    running.press_ctrl_c();
+
+    let rest = words(stdout);
+    assert!(rest.contains("final read"), "{rest}");
+    assert_eq!(running.child.wait().unwrap().code(), Some(3));
+}
+
+#[test]
+fn durability_prints_and_saves_each_part_when_it_has_it() {
+    let mut running = Running::start("durability --schedules 1 --jobs 1", "");
+    let mut stderr = BufReader::new(running.child.stderr.take().unwrap());
+    read_until(&mut stderr, "acks-0-lost.toml");
+    running.press_ctrl_c();
+
+    assert!(words(running.child.stdout.take().unwrap()).starts_with("acks=0: "));
+    assert_eq!(running.child.wait().unwrap().code(), Some(3));
+    assert!(running.read("losses/acks-0-lost.toml").is_some());
+}
+
 #[test]
 fn a_campaign_that_is_interrupted_before_its_last_seed_does_not_pass() {
+    assert_interrupted_campaign_does_not_pass("--seeds 1000000");
+}
+
+#[test]
+fn a_campaign_that_is_interrupted_before_its_time_is_over_does_not_pass() {
+    assert_interrupted_campaign_does_not_pass("--time 1h");
+}
+
+fn assert_interrupted_campaign_does_not_pass(limit: &str) {
     // A campaign is silent while all is well, so it gets more time until it reports some runs.
     for doublings in 0..10 {
-        let mut running = Running::start("fuzz --seeds 1000000 --format junit --jobs 1", "");
+        let mut running = Running::start(&format!("fuzz {limit} --format junit --jobs 1"), "");
         thread::sleep(Duration::from_millis(500 << doublings));
 
         // This acts like Ctrl-C, but no shell lets a starting program ignore it.

@@ -136,7 +136,8 @@ fn english_in_report(
     }
 
     let folder = tempfile::tempdir().unwrap();
-    files::write(folder.path(), &mut runs, kept, files::LISTED, Packing::Standalone).unwrap();
+    let out = faultline_report::folder::OutputFolder::new(folder.path());
+    files::write(&out, &mut runs, kept, files::LISTED, Packing::Standalone).unwrap();
     let page = fs::read_to_string(folder.path().join("report.html")).unwrap();
     assert!(chinese_view(&page).iter().any(|text| text == "版本"), "the footer is read too");
     english_in(&page, &names_in(scenario))

@@ -50,7 +50,7 @@ fn weaker_setups_fail_and_shrink_to_faults_that_fit_the_budget_as_written() {
 
     for text in weaker {
         let (campaign, tally) = fuzz(&text, 200);
-        let shrunk = campaign.shrink(tally.found.first().expect(&text)).scenario;
+        let shrunk = campaign.shrink(tally.found.first().expect(&text), &|_| ()).scenario;
         let outcome = run_one(&shrunk, 0, shrunk.seed, RunOptions::default());
         assert!(JudgedRun::figures(&shrunk, 0, &outcome).figures.shown(Figure::Lost) > 0, "{text}");
 

@@ -223,8 +223,16 @@ fn a_planted_defect_differs() {
     let (dir, say) = (tempfile::tempdir().unwrap(), |line: &str| eprintln!("{line}"));
     let software = Software::find(None, false, &say).unwrap();
     let bench = Bench { software: &software, say: &say };
-    let compare =
-        |defects| bench.compare((&scenario(defects), 0), 1, &dir.path().join("real")).unwrap().0;
+    let compare = |defects| {
+        bench
+            .compare(
+                (&scenario(defects), 0),
+                1,
+                &faultline_report::folder::OutputFolder::new(dir.path().join("real")),
+            )
+            .unwrap()
+            .0
+    };
     assert!(matches!(compare("").agreement, Agreement::Agrees | Agreement::SameOutcome));
     let planted = compare("'ack-after-leader'");
     assert!(planted.figures.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");

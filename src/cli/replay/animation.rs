@@ -3,16 +3,14 @@
 use anyhow::Context as _;
 use faultline_report::player::{Naming, Tab, animation};
 use faultline_report::tab;
-use faultline_scenario::Shipped;
 use faultline_teach::lesson::Lesson;
 
 use super::Repeated;
-use super::saved::SavedRun;
 use crate::stdout_look;
 
-pub(crate) fn animate(run: &Repeated<'_>, shipped: Shipped) -> anyhow::Result<String> {
+pub(crate) fn animate(run: &Repeated<'_>) -> anyhow::Result<String> {
     let language = stdout_look().language;
-    if let Some(tab) = lesson_tab(run.saved, run.variant, shipped)? {
+    if let Some(tab) = lesson_tab(run)? {
         return Ok(animation(&tab, Naming::Letters, language));
     }
 
@@ -22,19 +20,15 @@ pub(crate) fn animate(run: &Repeated<'_>, shipped: Shipped) -> anyhow::Result<St
 
 /// The run with the steps of its lesson, if its scenario has one. Their texts hold only for the
 /// scenario's own seed.
-fn lesson_tab(run: &SavedRun, variant: usize, shipped: Shipped) -> anyhow::Result<Option<Tab>> {
+fn lesson_tab(run: &Repeated<'_>) -> anyhow::Result<Option<Tab>> {
     // The words of a lesson describe only its own settings.
-    if !run.set.is_empty() {
+    if !run.saved.set.is_empty() || !Lesson::is_in(run.text) {
         return Ok(None);
     }
 
-    let text = run.text(shipped)?;
-    if !Lesson::is_in(&text) {
-        return Ok(None);
-    }
-    let lesson = Lesson::parse(&run.file, &text)?;
-    Ok(if lesson.scenario.seed == run.seed {
-        lesson.play()?.into_iter().nth(variant)
+    let lesson = Lesson::parse(&run.saved.file, run.text)?;
+    Ok(if lesson.scenario.seed == run.saved.seed {
+        lesson.play()?.into_iter().nth(run.variant)
     } else {
         None
     })

@@ -3,11 +3,12 @@
 use std::{fmt, fs};
 
 use faultline_judge::RunOutcome;
+use faultline_report::Version;
 use faultline_trace::outcome::End;
 use faultline_trace::{Line, Trace, TraceEvent};
 use serde::Serialize;
 
-use super::saved::SavedRun;
+use super::saved::{SavedRun, other_version};
 use crate::Exit;
 
 /// A run differs from its report. Or it has no report, and did not reach its end.
@@ -25,7 +26,12 @@ impl fmt::Display for Problem {
     }
 }
 
-pub fn problem(saved: &SavedRun, outcome: &RunOutcome) -> Option<Problem> {
+/// `version` has written the report, if there is one.
+pub fn problem(
+    saved: &SavedRun,
+    version: Option<&Version>,
+    outcome: &RunOutcome,
+) -> Option<Problem> {
     let early_end = match &outcome.end {
         End::Complete => None,
         End::Panicked(why) => Some(format!("it panicked: {why}")),
@@ -54,7 +60,11 @@ pub fn problem(saved: &SavedRun, outcome: &RunOutcome) -> Option<Problem> {
         Some(Err(error)) => format!("; its saved trace cannot be read: {error}"),
         None => first_thousand(&saved.event_digests, &outcome.all_events()),
     };
-    text += "\n  If the scenario or the build has changed, `faultline run` makes a new report.";
+    if let Some(both) = version.and_then(other_version) {
+        text += &format!(
+            "\n  {both}.\n  Replay it with that one, or let `faultline run` make a new report."
+        );
+    }
     Some(Problem { run: saved.name(), text, exit })
 }
 

@@ -4,16 +4,15 @@ use anyhow::{Context as _, ensure};
 use faultline_experiment::{Budget, Original, Resources, has_damage, investigate};
 use faultline_report::diagram;
 use faultline_runner::run::{FrameWindow, RunOptions, run_one};
-use faultline_scenario::Shipped;
 
 use super::{Repeated, ReplayArgs};
 use crate::stdout_look;
 
 const NO_STORY: &str = "this run has no harm with a story, so it has no sequence diagram";
 
-pub fn draw(run: Repeated<'_>, args: &ReplayArgs, shipped: Shipped) -> anyhow::Result<String> {
+pub fn draw(run: Repeated<'_>, args: &ReplayArgs) -> anyhow::Result<String> {
     let mut report = run.report();
-    let Repeated { saved, scenario, variant, outcome, workers } = run;
+    let Repeated { saved, scenario, text, variant, outcome, workers } = run;
     let capture = faultline_report::capture(&report, &outcome).context(NO_STORY)?;
     let digest = outcome.digest;
     let mut original = None;
@@ -24,9 +23,8 @@ pub fn draw(run: Repeated<'_>, args: &ReplayArgs, shipped: Shipped) -> anyhow::R
 
     // Experiments choose the faults that are drawn.
     if original.is_some() {
-        let text = saved.text(shipped)?;
         let resources = Resources { budget: Budget::REPLAY, workers, original };
-        investigate(scenario, variant, &text, &mut report, resources);
+        investigate(scenario, variant, text, &mut report, resources);
     }
 
     let diagram = match diagram(&report, &capture) {

@@ -1,18 +1,21 @@
 //! Tells why a record was lost, duplicated, reordered or wrongly read.
 
+use std::sync::Arc;
+
 use anyhow::Context as _;
-use faultline_experiment::{Budget, Original, Resources, has_damage, investigate};
+use faultline_experiment::{Budget, Original, Resources, Workers, has_damage, investigate};
 use faultline_explain::{Explanation, Wanted, first_of_each};
 use faultline_report::{
-    Answer, Experiment, JudgedRun, Remedy, all_clear, answer, is_harmless, run_name, stories,
-    write_answer, write_tried,
+    Answer, Experiment, FirstAnswer, JudgedRun, Remedy, all_clear, answer, is_harmless, run_name,
+    stories, write_answer, write_tried,
 };
-use faultline_scenario::Shipped;
+use faultline_scenario::Scenario;
 use indexmap::IndexMap;
 use serde::Serialize;
 
+use super::saved::SavedRun;
 use super::{Repeated, ReplayArgs};
-use crate::stdout_look;
+use crate::{print, stdout_look};
 
 #[derive(Serialize)]
 pub struct Explained {
@@ -34,63 +37,105 @@ pub struct Explained {
     report: JudgedRun,
 }
 
-/// Explains one run. The inner error says that it lacks the wanted record or transaction.
-pub fn explain(
-    Repeated { saved, scenario, variant, outcome, workers }: Repeated<'_>,
-    wanted: &Wanted,
-    has_experiments: bool,
-    shipped: Shipped,
-) -> anyhow::Result<anyhow::Result<Explained>> {
-    let is_general = is_general(wanted);
-    let cases = if is_general { &Wanted::All } else { wanted };
-    let told = faultline_explain::explain(&scenario.variants[variant], &outcome, cases);
-    let mut explanations = match told {
-        Ok(explanations) => explanations,
-        Err(unknown) => return Ok(Err(anyhow::Error::from(unknown).context(saved.name()))),
-    };
+/// What the events of one run show, before its experiments.
+pub struct Told<'a> {
+    saved: &'a SavedRun,
+    scenario: &'a Scenario,
+    text: &'a str,
+    variant: usize,
+    workers: Arc<Workers>,
+    report: JudgedRun,
+    explanations: Vec<Explanation>,
+    /// It is `None` if the run gets no experiments.
+    original: Option<Original>,
+}
 
-    let judge = if is_general { JudgedRun::of } else { JudgedRun::figures };
-    let mut report = judge(scenario, variant, &outcome);
-    report.overrides.clone_from(&saved.set);
-    if is_general {
-        report.add_stories_of_figures(&mut explanations);
+impl<'a> Told<'a> {
+    /// Fails if the run lacks the wanted record or transaction.
+    pub fn of(
+        run: Repeated<'a>,
+        wanted: &Wanted,
+        has_experiments: bool,
+    ) -> anyhow::Result<Told<'a>> {
+        let Repeated { saved, scenario, text, variant, outcome, workers } = run;
+        let is_general = is_general(wanted);
+        let cases = if is_general { &Wanted::All } else { wanted };
+        let mut explanations =
+            faultline_explain::explain(&scenario.variants[variant], &outcome, cases)
+                .with_context(|| saved.name())?;
+
+        let judge = if is_general { JudgedRun::of } else { JudgedRun::figures };
+        let mut report = judge(scenario, variant, &outcome);
+        report.overrides.clone_from(&saved.set);
+        if is_general {
+            report.add_stories_of_figures(&mut explanations);
+        }
+
+        let mut original = None;
+        if is_general && has_experiments && report.applications.is_empty() && has_damage(&report) {
+            original = Some(Original::of(scenario, variant, &outcome));
+        }
+        Ok(Told { saved, scenario, text, variant, workers, report, explanations, original })
     }
 
-    let mut original = None;
-    if is_general && has_experiments && report.applications.is_empty() && has_damage(&report) {
-        original = Some(Original::of(scenario, variant, &outcome));
-    }
-    drop(outcome);
+    /// Makes its experiments. After Ctrl-C, it has the results that those had until then.
+    pub fn investigate(self, wanted: &Wanted) -> Explained {
+        let Told {
+            saved,
+            scenario,
+            text,
+            variant,
+            workers,
+            mut report,
+            mut explanations,
+            original,
+        } = self;
+        if original.is_some() {
+            let resources = Resources { budget: Budget::REPLAY, workers, original };
+            investigate(scenario, variant, text, &mut report, resources);
+        }
 
-    if original.is_some() {
-        let text = saved.text(shipped)?;
-        let resources = Resources { budget: Budget::REPLAY, workers, original };
-        investigate(scenario, variant, &text, &mut report, resources);
+        let all = explanations.len();
+        if *wanted == Wanted::First {
+            explanations.retain(|story| report.concerns_clients(story));
+            explanations = first_of_each(explanations);
+        }
+        for story in &mut explanations {
+            report.revise(story);
+        }
+
+        let language = stdout_look().language;
+        Explained {
+            file: saved.file.clone(),
+            set: saved.set.clone(),
+            variant: saved.variant.clone(),
+            seed: saved.seed,
+            digest: report.recording.digest.clone(),
+            answer: if is_general(wanted) { Some(answer(&report, language)) } else { None },
+            left_out: all - explanations.len(),
+            explanations,
+            experiments: report.experiments.clone(),
+            remedies: report.remedies.clone(),
+            report,
+        }
     }
 
-    let all = explanations.len();
-    if *wanted == Wanted::First {
-        explanations.retain(|story| report.concerns_clients(story));
-        explanations = first_of_each(explanations);
-    }
-    for story in &mut explanations {
-        report.revise(story);
-    }
+    /// Prints the harm and its mechanism at once, and the rest after the experiments.
+    pub fn print(self, wanted: &Wanted, has_one_scenario: bool) -> anyhow::Result<Explained> {
+        let look = stdout_look();
+        let heading = heading(&self.report, has_one_scenario);
 
-    let answer = if is_general { Some(answer(&report, stdout_look().language)) } else { None };
-    Ok(Ok(Explained {
-        file: saved.file.clone(),
-        set: saved.set.clone(),
-        variant: saved.variant.clone(),
-        seed: saved.seed,
-        digest: report.recording.digest.clone(),
-        answer,
-        left_out: all - explanations.len(),
-        explanations,
-        experiments: report.experiments.clone(),
-        remedies: report.remedies.clone(),
-        report,
-    }))
+        let mut first = None;
+        let has_story = self.explanations.iter().any(|story| self.report.concerns_clients(story));
+        if self.original.is_some() && has_story {
+            let answer = first.insert(FirstAnswer::without_table(&self.report, look));
+            print(&format!("{heading}{}", answer.text))?;
+        }
+
+        let explained = self.investigate(wanted);
+        print(&explained.human(&heading, first))?;
+        Ok(explained)
+    }
 }
 
 /// Whether the question is about the whole run, and not about one record or transaction.
@@ -121,37 +166,50 @@ pub fn wanted(args: &ReplayArgs) -> anyhow::Result<Wanted> {
     })
 }
 
-/// Each run ends with an empty line.
-pub fn human(explained: &[&Explained], has_one_scenario: bool) -> String {
-    let look = stdout_look();
-    let mut text = String::new();
-    for run in explained {
-        let mut heading =
-            format!("{}, digest {}", run_name(&run.report.label, run.seed), run.digest);
-        if !has_one_scenario {
-            heading = format!("{}, {heading}", run.report.scenario);
+fn heading(report: &JudgedRun, has_one_scenario: bool) -> String {
+    let run =
+        format!("{}, digest {}", run_name(&report.label, report.seed), report.recording.digest);
+    if has_one_scenario {
+        format!("── {run} ──\n\n")
+    } else {
+        format!("── {}, {run} ──\n\n", report.scenario)
+    }
+}
+
+impl Explained {
+    /// All that follows the `first` part, if one was printed. It ends with an empty line.
+    fn human(&self, heading: &str, first: Option<FirstAnswer>) -> String {
+        let look = stdout_look();
+        let report = std::slice::from_ref(&self.report);
+
+        let mut text = String::new();
+        if let Some(first) = first {
+            text += &first.rest_of_answer(report);
+            text.push('\n');
+        } else {
+            faultline_report::write_applications(&mut text, &self.report, None, look);
+            if self.explanations.is_empty() {
+                if self.report.applications.is_empty() || is_harmless(&self.report) {
+                    text += &format!("{heading}{}\n\n", all_clear(&self.report));
+                }
+                return text;
+            }
+
+            text += heading;
+            if self.answer.is_some() {
+                write_answer(&mut text, report, look);
+            }
         }
 
-        faultline_report::write_applications(&mut text, &run.report, None, look);
-        if run.explanations.is_empty() {
-            if run.report.applications.is_empty() || is_harmless(&run.report) {
-                text += &format!("── {heading} ──\n\n{}\n\n", all_clear(&run.report));
-            }
-            continue;
-        }
-        text += &format!("── {heading} ──\n\n");
-        if run.answer.is_some() {
-            write_answer(&mut text, std::slice::from_ref(&run.report), look);
-        }
-        text += &stories(&run.explanations, look);
-        if run.left_out > 0 {
-            text +=
-                &format!("\nThis run has other cases too: --all explains {} more.\n", run.left_out);
+        text += &stories(&self.explanations, look);
+        if self.left_out > 0 {
+            text += &format!(
+                "\nThis run has other cases too: --all explains {} more.\n",
+                self.left_out
+            );
         }
         text.push('\n');
-        write_tried(&mut text, &run.report, look);
-        text.truncate(text.trim_end().len());
-        text += "\n\n";
+        write_tried(&mut text, &self.report, look);
+        format!("{}\n\n", text.trim_end())
     }
-    text
 }

@@ -10,30 +10,30 @@ mod explain;
 mod saved;
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use faultline_experiment::Workers;
 use faultline_explain::Wanted;
 use faultline_judge::RunOutcome;
 use faultline_report::{JudgedRun, SCHEMA, count, markdown};
 use faultline_runner::export::records;
-use faultline_runner::pool::cores;
+use faultline_runner::pool::{cores, in_order, lock};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_runner::table;
 use faultline_scenario::{Scenario, Shipped};
 use itertools::Itertools as _;
 
 use self::compare::Problem;
-use self::saved::{SavedRun, Selection};
-use super::{Choice, Exit, inform, pool, print, to_json};
+use self::explain::{Explained, Told};
+use self::saved::{SavedRun, SelectedRun, Selection};
+use super::{Choice, Exit, inform, interrupt, pool, print, to_json};
 
 /// Repeat a run exactly, and explain what happened to its records.
 ///
-/// Every run of a report is repeated from its scenario file, variant and seed, and must give the
-/// saved digest. Otherwise the output says where its events begin to differ. A scenario needs no
-/// report, but then there is no digest to confirm.
+/// A report holds its scenario, so the file may have changed since. Every run is repeated, and must
+/// give the saved digest. Otherwise the output says where its events begin to differ. A scenario
+/// needs no report, but then there is no digest to confirm.
 ///
 /// One run of each variant is explained: the one that the report's page shows, or that of --seed.
 /// The output has the events that mattered, for the first case of every kind and partition. Further
@@ -52,7 +52,8 @@ Exit codes:
   0  no digest differs, whatever happened in the runs
   1  a run differs from the report
   2  wrong usage, a bad file, or a record or transaction that no run knows
-  3  a run panicked or could not finish, and no report says that it did before")]
+  3  Ctrl-C has ended it, or a run panicked or could not finish, and no report says that it
+     did before")]
 pub struct ReplayArgs {
     /// A report of `faultline run` (its directory, page or JSON), a scenario file, or the name of a
     /// shipped one.
@@ -103,15 +104,19 @@ enum Format {
 struct Repeated<'a> {
     saved: &'a SavedRun,
     scenario: &'a Scenario,
+    text: &'a str,
     variant: usize,
     outcome: RunOutcome,
     workers: Arc<Workers>,
 }
 
-/// The result of all runs.
+/// The result of the runs that are done.
 struct Replayed<T> {
     /// What was made of each run that is shown.
     shown: Vec<T>,
+    /// The number of runs that were repeated, and the number that were asked for.
+    done: usize,
+    wanted: usize,
     /// The number of runs that gave their saved digest.
     confirmed: usize,
     problems: Vec<Problem>,
@@ -127,67 +132,81 @@ pub fn replay(args: &ReplayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 
     let mut selection = Selection::of(&args.input, &args.choice, shipped)?;
     if is_export || !explain::is_general(&wanted) {
-        selection.runs.retain(|run| run.is_shown);
+        selection.runs.retain(|run| run.saved.is_shown);
     }
 
+    let selection = &selection;
     match args.format {
-        Format::Human | Format::Json => explain_runs(args, &selection, &wanted, shipped),
-        Format::Markdown => {
-            let replayed = repeat(&selection, args, shipped, |run| Ok(run.report()))?;
-            replayed.export(markdown)
-        }
-        Format::Csv => {
-            ensure_one_run(&selection)?;
-            let replayed = repeat(&selection, args, shipped, |run| Ok(records(&run.outcome)))?;
-            replayed.export(|texts| texts.concat())
-        }
-        Format::Diagram => {
-            ensure_one_run(&selection)?;
-            let replayed =
-                repeat(&selection, args, shipped, |run| diagram::draw(run, args, shipped))?;
-            replayed.export(|texts| texts.concat())
-        }
-        Format::Animation => {
-            ensure_one_run(&selection)?;
-            let replayed =
-                repeat(&selection, args, shipped, |run| animation::animate(&run, shipped))?;
-            replayed.export(|texts| texts.concat())
-        }
+        Format::Human | Format::Json => explain_runs(args, selection, &wanted),
+        Format::Markdown => export(selection, args, |run| Ok(run.report()), markdown),
+        Format::Csv => export_one(selection, args, |run| Ok(records(&run.outcome))),
+        Format::Diagram => export_one(selection, args, |run| diagram::draw(run, args)),
+        Format::Animation => export_one(selection, args, |run| animation::animate(&run)),
     }
 }
 
-fn explain_runs(
-    args: &ReplayArgs,
+/// People get each run as soon as it is explained, and programs get one document at the end.
+fn explain_runs(args: &ReplayArgs, selection: &Selection, wanted: &Wanted) -> anyhow::Result<Exit> {
+    let has_one_scenario = selection.has_one_scenario();
+    let has_experiments = !args.no_experiments && has_one_scenario;
+
+    let finish = |told: anyhow::Result<Told<'_>>| match told {
+        Ok(told) if args.format == Format::Human => told.print(wanted, has_one_scenario).map(Ok),
+        Ok(told) => Ok(Ok(told.investigate(wanted))),
+        Err(unknown) => Ok(Err(unknown)),
+    };
+    let conclude = |replayed: &Replayed<anyhow::Result<Explained>>| {
+        // It is enough that one variant knows the record or the transaction.
+        let explained = replayed.shown.iter().flatten().collect_vec();
+        if explained.is_empty()
+            && replayed.problems.is_empty()
+            && !interrupt::is_interrupted()
+            && let Some(Err(unknown)) = replayed.shown.first()
+        {
+            anyhow::bail!("{unknown:#}");
+        }
+
+        if args.format == Format::Json {
+            print(&to_json(&serde_json::json!({
+                "schema": SCHEMA,
+                "runs": explained,
+                "confirmed": replayed.confirmed,
+                "problems": replayed.problems,
+            }))?)?;
+        } else if replayed.done > 0 {
+            print(&format!("{}\n", replayed.conclusion()))?;
+        }
+        Ok(replayed.exit())
+    };
+    repeat(selection, args, |run| Told::of(run, wanted, has_experiments), finish, conclude)
+}
+
+/// Prints all runs or none, so that a file never silently lacks one.
+fn export<T: Send>(
     selection: &Selection,
-    wanted: &Wanted,
-    shipped: Shipped,
+    args: &ReplayArgs,
+    show: impl Fn(Repeated<'_>) -> anyhow::Result<T> + Sync,
+    format: impl Fn(&[T]) -> String,
 ) -> anyhow::Result<Exit> {
-    let has_experiments = !args.no_experiments && selection.has_one_scenario();
-    let replayed = repeat(selection, args, shipped, |run| {
-        explain::explain(run, wanted, has_experiments, shipped)
-    })?;
+    let conclude = |replayed: &Replayed<T>| {
+        if !interrupt::is_interrupted() {
+            if replayed.problems.is_empty() {
+                print(&format(&replayed.shown))?;
+            }
+            inform(&replayed.conclusion());
+        }
+        Ok(replayed.exit())
+    };
+    repeat(selection, args, show, |shown| shown, conclude)
+}
 
-    // It is enough that one variant knows the record or the transaction.
-    let explained = replayed.shown.iter().flatten().collect_vec();
-    if explained.is_empty()
-        && replayed.problems.is_empty()
-        && let Some(Err(unknown)) = replayed.shown.first()
-    {
-        bail!("{unknown:#}");
-    }
-
-    if args.format == Format::Json {
-        print(&to_json(&serde_json::json!({
-            "schema": SCHEMA,
-            "runs": explained,
-            "confirmed": replayed.confirmed,
-            "problems": replayed.problems,
-        }))?)?;
-    } else {
-        print(&explain::human(&explained, selection.has_one_scenario()))?;
-        print(&format!("{}\n", replayed.conclusion()))?;
-    }
-    Ok(replayed.exit())
+fn export_one(
+    selection: &Selection,
+    args: &ReplayArgs,
+    show: impl Fn(Repeated<'_>) -> anyhow::Result<String> + Sync,
+) -> anyhow::Result<Exit> {
+    ensure_one_run(selection)?;
+    export(selection, args, show, <[String]>::concat)
 }
 
 fn ensure_one_run(selection: &Selection) -> anyhow::Result<()> {
@@ -198,58 +217,68 @@ fn ensure_one_run(selection: &Selection) -> anyhow::Result<()> {
     ensure!(
         selection.runs.len() == 1,
         "there are several runs; choose one: --variant {}",
-        selection.runs.iter().map(SavedRun::variant_text).join(", or --variant ")
+        selection.runs.iter().map(|run| run.saved.variant_text()).join(", or --variant ")
     );
     Ok(())
 }
 
-/// Repeats all runs, and hands those that are shown to `show`.
-fn repeat<T: Send>(
-    selection: &Selection,
+/// Repeats all runs in parallel. `show` gets each one that is shown, and `finish` then gets those
+/// results in their order. `conclude` gets all that is done at the end, or after Ctrl-C.
+fn repeat<'a, S: Send, T: Send>(
+    selection: &'a Selection,
     args: &ReplayArgs,
-    shipped: Shipped,
-    show: impl Fn(Repeated<'_>) -> anyhow::Result<T> + Sync,
-) -> anyhow::Result<Replayed<T>> {
-    let (scenarios, tasks) = saved::prepare(&selection.runs, shipped)?;
-    let mut jobs = args.jobs.map_or_else(cores, usize::from);
-    if let Some(first) = tasks.first() {
-        jobs = crate::memory::fitting_jobs(&scenarios[first.scenario], jobs);
-    }
-    let workers = Workers::new(jobs, None);
+    show: impl Fn(Repeated<'a>) -> S + Sync,
+    finish: impl Fn(S) -> anyhow::Result<T> + Sync,
+    conclude: impl Fn(&Replayed<T>) -> anyhow::Result<Exit>,
+) -> anyhow::Result<Exit> {
+    let jobs = args.jobs.map_or_else(cores, usize::from);
+    let jobs = crate::memory::fitting_jobs(&selection.runs[0].input.scenario, jobs);
+    let workers = Workers::new(jobs);
 
-    let _spinner = pool::spinner("replaying");
-    let results = table::map(&pool::of(args.jobs), tasks.len(), |index| {
-        let task = tasks[index];
-        let saved = &selection.runs[index];
-        let scenario = &scenarios[task.scenario];
+    let simulate = |SelectedRun { saved, input, variant }: &'a SelectedRun| {
         let options = if args.format == Format::Diagram {
             RunOptions::for_diagram()
         } else {
             RunOptions::default()
         };
-        let outcome = run_one(scenario, task.variant, task.seed, options);
+        let scenario = &input.scenario;
+        let outcome = run_one(scenario, *variant, saved.seed, options);
 
-        let problem = compare::problem(saved, &outcome);
+        let problem = compare::problem(saved, selection.version.as_ref(), &outcome);
         let differs = saved.digest.is_some() && problem.is_some();
         if differs || !saved.is_shown {
-            return (problem, None);
+            return (saved, problem, None);
         }
-        let workers = workers.clone();
-        (problem, Some(show(Repeated { saved, scenario, variant: task.variant, outcome, workers })))
-    });
 
-    let mut replayed = Replayed { shown: Vec::new(), confirmed: 0, problems: Vec::new() };
-    for (saved, (problem, shown)) in selection.runs.iter().zip(results) {
-        if let Some(problem) = problem {
-            replayed.problems.push(problem);
-        } else if saved.digest.is_some() {
-            replayed.confirmed += 1;
-        }
+        let workers = workers.clone();
+        let run =
+            Repeated { saved, scenario, text: &input.text, variant: *variant, outcome, workers };
+        (saved, problem, Some(show(run)))
+    };
+
+    let wanted = selection.runs.len();
+    let replayed = Mutex::new(Replayed {
+        shown: Vec::new(),
+        done: 0,
+        wanted,
+        confirmed: 0,
+        problems: Vec::new(),
+    });
+    let collect = |(saved, problem, shown): (&SavedRun, Option<Problem>, Option<S>)| {
+        lock(&replayed).count(saved, problem);
         if let Some(shown) = shown {
-            replayed.shown.push(shown?);
+            let finished = finish(shown)?;
+            lock(&replayed).shown.push(finished);
         }
-    }
-    Ok(replayed)
+        anyhow::Ok(())
+    };
+
+    let spinner = pool::spinner("replaying");
+    let repeat_all =
+        || in_order(selection.runs.iter().collect(), jobs, simulate, |_| false, collect);
+    interrupt::watch(repeat_all, || conclude(&lock(&replayed)))?;
+    drop(spinner);
+    conclude(&lock(&replayed))
 }
 
 impl Repeated<'_> {
@@ -260,13 +289,13 @@ impl Repeated<'_> {
 }
 
 impl<T> Replayed<T> {
-    /// Prints all runs or none, so that a file never silently lacks one.
-    fn export(&self, format: impl Fn(&[T]) -> String) -> anyhow::Result<Exit> {
-        if self.problems.is_empty() {
-            print(&format(&self.shown))?;
+    fn count(&mut self, saved: &SavedRun, problem: Option<Problem>) {
+        self.done += 1;
+        if let Some(problem) = problem {
+            self.problems.push(problem);
+        } else if saved.digest.is_some() {
+            self.confirmed += 1;
         }
-        inform(&self.conclusion());
-        Ok(self.exit())
     }
 
     fn conclusion(&self) -> String {
@@ -280,6 +309,9 @@ impl<T> Replayed<T> {
     }
 
     fn exit(&self) -> Exit {
+        if interrupt::is_interrupted() {
+            return interrupt::say(&format!("{} of {} runs were repeated", self.done, self.wanted));
+        }
         self.problems.iter().map(|problem| problem.exit).max().unwrap_or(Exit::AsExpected)
     }
 }

@@ -2,26 +2,47 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use faultline_report::{SCHEMA, Verdict};
-use faultline_scenario::{Scenario, Shipped, Source};
+use faultline_report::{SCHEMA, Verdict, Version};
+use faultline_scenario::{SavedScenario, Scenario, Shipped, Source, render};
 use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Deserialize;
 
 use crate::choice::{self, Choice};
-use crate::pool::Task;
+use crate::inform;
 
 /// The runs that the command line asks for. There is at least one.
 pub struct Selection {
-    pub runs: Vec<SavedRun>,
+    pub runs: Vec<SelectedRun>,
+    /// The Faultline that has written their report, if they have one.
+    pub version: Option<Version>,
+}
+
+/// A run, with all that is needed to repeat it.
+pub struct SelectedRun {
+    pub saved: SavedRun,
+    pub input: Arc<Input>,
+    /// The index of its variant in the scenario.
+    pub variant: usize,
+}
+
+/// A scenario and its text, with the values of `--set`.
+pub struct Input {
+    pub scenario: Scenario,
+    pub text: String,
 }
 
 #[derive(Deserialize)]
 struct SavedReport {
     schema: u32,
+    #[serde(flatten)]
+    version: Option<Version>,
     runs: Vec<SavedRun>,
+    #[serde(default)]
+    scenarios: Vec<SavedScenario>,
 }
 
 #[derive(Default, Deserialize)]
@@ -35,6 +56,8 @@ pub(crate) struct SavedRun {
     /// `None` for a run that no report has.
     pub digest: Option<String>,
     pub verdict: Option<Verdict>,
+    /// The release of Apache Kafka on which it ran, unless it was simulated.
+    pub on: Option<String>,
     /// The file with its events, after `--keep trace`.
     pub trace: Option<PathBuf>,
     /// The digest of each thousand events. A run that the page does not show has none.
@@ -60,8 +83,8 @@ impl SavedReport {
                 saved.schema
             );
         }
-        if let Some(run) = saved.runs.iter().find(|run| run.file.is_empty()) {
-            bail!("{}: the run with seed {} names no scenario file", place(), run.seed);
+        if let Some(kafka) = saved.runs.iter().find_map(|run| run.on.as_ref()) {
+            bail!("{}: this run was played on {kafka}; `faultline run --on` repeats it", place());
         }
         if let Some(run) = saved.runs.iter().find(|run| run.digest.is_none()) {
             bail!("{}: the run with seed {} has no digest", place(), run.seed);
@@ -91,16 +114,24 @@ impl Selection {
             bail!("{} has no report.json; `faultline run` writes one", path.display());
         }
 
-        let (_, scenario) = choice::read(&source, &choice.set)?;
-        let run = |variant: usize| SavedRun {
-            file: scenario.file.clone(),
-            set: choice.set.clone(),
-            variant: scenario.variants[variant].point.iter().cloned().collect(),
-            seed: choice.seed.unwrap_or(scenario.seed),
-            is_shown: true,
-            ..SavedRun::default()
-        };
-        Ok(Selection { runs: choice.variants(&scenario)?.into_iter().map(run).collect() })
+        let (text, scenario) = choice::read(&source, &choice.set)?;
+        crate::tools::hand_over_for([&scenario])?;
+        let variants = choice.variants(&scenario)?;
+        let input = Arc::new(Input { scenario, text });
+
+        let mut runs = Vec::new();
+        for variant in variants {
+            let saved = SavedRun {
+                file: input.scenario.file.clone(),
+                set: choice.set.clone(),
+                variant: input.scenario.variants[variant].point.iter().cloned().collect(),
+                seed: choice.seed.unwrap_or(input.scenario.seed),
+                is_shown: true,
+                ..SavedRun::default()
+            };
+            runs.push(SelectedRun { saved, input: input.clone(), variant });
+        }
+        Ok(Selection { runs, version: None })
     }
 
     fn of_report(path: &Path, choice: &Choice) -> anyhow::Result<Selection> {
@@ -108,7 +139,7 @@ impl Selection {
             bail!("a report is repeated with its own settings; give --set a scenario instead");
         }
 
-        let mut runs = SavedReport::read(path)?.runs;
+        let SavedReport { mut runs, scenarios, version, .. } = SavedReport::read(path)?;
         if runs.is_empty() {
             bail!("{}: the report has no run", path.display());
         }
@@ -128,21 +159,34 @@ impl Selection {
             let on_page = of_variant.iter().position(|run| !run.event_digests.is_empty());
             of_variant[on_page.unwrap_or(0)].is_shown = true;
         }
-        Ok(Selection { runs })
+
+        let runs = with_inputs(runs, &scenarios).with_context(|| {
+            let other = version.as_ref().and_then(other_version);
+            format!(
+                "{}{}",
+                path.display(),
+                other.map(|text| format!(". {text}")).unwrap_or_default()
+            )
+        })?;
+        crate::tools::hand_over_for(runs.iter().map(|run| &run.input.scenario))?;
+        Ok(Selection { runs, version })
     }
 
     pub(crate) fn has_one_scenario(&self) -> bool {
-        self.runs.iter().map(|run| &run.file).all_equal()
+        self.runs.iter().map(|run| &run.saved.file).all_equal()
     }
 }
 
-impl SavedRun {
-    /// The text of its scenario, with the values of `--set`.
-    pub fn text(&self, shipped: Shipped) -> anyhow::Result<String> {
-        let (text, _) = choice::read(&shipped.find(Path::new(&self.file))?, &self.set)?;
-        Ok(text)
+/// Names both versions, if another one has written a report.
+pub fn other_version(of_report: &Version) -> Option<String> {
+    let current = Version::current();
+    if *of_report == current {
+        return None;
     }
+    Some(format!("Faultline {of_report} wrote this report, and this is {current}"))
+}
 
+impl SavedRun {
     pub fn name(&self) -> String {
         format!("{} {} seed {}", self.file, self.variant_text(), self.seed)
     }
@@ -156,34 +200,50 @@ impl SavedRun {
     }
 }
 
-/// Loads each scenario once, and finds each run's variant.
-pub fn prepare(runs: &[SavedRun], shipped: Shipped) -> anyhow::Result<(Vec<Scenario>, Vec<Task>)> {
-    let mut scenarios: IndexMap<&str, Scenario> = IndexMap::new();
-    let mut tasks = Vec::new();
+/// Reads each scenario of a report once, and finds each run's variant.
+fn with_inputs(
+    runs: Vec<SavedRun>,
+    scenarios: &[SavedScenario],
+) -> anyhow::Result<Vec<SelectedRun>> {
+    let mut inputs = IndexMap::new();
+    let mut selected = Vec::new();
     for run in runs {
-        if !scenarios.contains_key(run.file.as_str()) {
-            let Ok(source) = shipped.find(Path::new(&run.file)) else {
-                bail!(
-                    "the report was made from `{}`, which is not here; restore that file, or go to \
-                     the directory in which `faultline run` ran",
-                    run.file
-                );
+        if !inputs.contains_key(&run.file) {
+            let Some(saved) = scenarios.iter().find(|saved| saved.file == run.file) else {
+                bail!("the report lacks the scenario `{}`; run that file again", run.file);
             };
-            let (_, scenario) = choice::read(&source, &run.set)?;
-            scenarios.insert(&run.file, scenario);
+            inputs.insert(run.file.clone(), Arc::new(input_of(saved)?));
         }
 
-        let index = scenarios.get_index_of(run.file.as_str()).expect("just loaded");
+        let input = inputs[&run.file].clone();
         let is_same =
             |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
-        let Some(variant) =
-            scenarios[index].variants.iter().position(|variant| is_same(&variant.point))
-        else {
-            bail!("{} has no variant {} any more", run.file, run.variant_text());
+        let mut variants = input.scenario.variants.iter();
+        let Some(variant) = variants.position(|variant| is_same(&variant.point)) else {
+            bail!("the saved scenario {} has no variant {}", run.file, run.variant_text());
         };
-        tasks.push(Task { scenario: index, variant, seed: run.seed });
+        selected.push(SelectedRun { saved: run, input, variant });
+    }
+    Ok(selected)
+}
+
+fn input_of(saved: &SavedScenario) -> anyhow::Result<Input> {
+    // The positions of an error are those of the saved text, and not of the user's file.
+    let mut scenario = saved.parse().map_err(|error| {
+        anyhow::anyhow!("its saved scenario is rejected\n{}", error.render(false, 100))
+    })?;
+    if saved.withheld.is_empty() {
+        return Ok(Input { scenario, text: saved.text.clone() });
     }
 
-    crate::tools::hand_over_for(scenarios.values())?;
-    Ok((scenarios.into_values().collect(), tasks))
+    let missing = saved.restore_withheld(&mut scenario);
+    if !missing.is_empty() {
+        inform(&format!(
+            "note: the program runs without {}. A report stores no variables or logins, and {} no \
+             longer has these.",
+            missing.iter().join(", "),
+            saved.file
+        ));
+    }
+    Ok(Input { text: render(&scenario, &[]), scenario })
 }

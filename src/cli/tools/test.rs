@@ -8,12 +8,13 @@ use clap::Args;
 use super::serve::login;
 use crate::RunFormat;
 
-/// Test your program: crash it, its brokers and its database.
+/// Crash your program, its brokers and its database (experimental).
 ///
 /// The program runs unmodified on simulated time, against three simulated brokers. It finds them in
 /// BOOTSTRAP_SERVERS and under any name at port 9092, also with SASL or TLS. It fails an incident
 /// if its result differs from that without faults. The result is what --check prints, and what its
-/// output topics hold. This needs Linux on x86-64. It is no security sandbox.
+/// output topics hold. A service also fails if it ends, stops reading or spins while input waits.
+/// This needs Linux on x86-64. It is no security sandbox.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:

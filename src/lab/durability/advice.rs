@@ -1,9 +1,9 @@
 //! The table with which the report begins, and the evidence for each of its rows.
 
-use std::path::Path;
-use std::{fs, io};
+use std::io;
 
 use faultline_report::chart::{duration, number};
+use faultline_report::folder::OutputFolder;
 use faultline_report::{Look, wrap};
 use faultline_scenario::FaultKind;
 use itertools::Itertools as _;
@@ -284,16 +284,16 @@ impl Durability<'_> {
     }
 
     /// Writes the scenario of each row, and those in which a setting has failed.
-    pub(crate) fn write_choices(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write_choices(&self, folder: &OutputFolder) -> io::Result<()> {
         for choice in &self.results.choices {
             let last_tried = self.plan.candidates(choice.situation)[choice.trials.len() - 1];
             let scenario = self.plan.in_situation(choice.situation, last_tried);
             let text = faultline_scenario::render(&scenario, &[]);
-            fs::write(directory.join(file_of(choice)), text)?;
+            folder.write(file_of(choice), text)?;
 
             for trial in &choice.trials {
                 if let Some(breach) = &trial.breach {
-                    fs::write(directory.join(breach_file(choice, trial)), &breach.scenario)?;
+                    folder.write(breach_file(choice, trial), &breach.scenario)?;
                 }
             }
         }
@@ -328,6 +328,6 @@ fn file_of(choice: &Choice) -> String {
     format!("choices/{}.toml", choice.situation.name())
 }
 
-fn breach_file(choice: &Choice, trial: &Trial) -> String {
+pub(crate) fn breach_file(choice: &Choice, trial: &Trial) -> String {
     format!("losses/{}-fails-{}.toml", trial.setting, choice.situation.name())
 }

@@ -108,8 +108,21 @@ impl Plan {
     /// Measures [`Results::choices`](super::Results::choices). `searches` has the search of each
     /// setting, or is empty.
     pub fn choices(&self, searches: &[Explored], depth: Depth, pool: Pool<'_>) -> Vec<Choice> {
+        self.choices_with(searches, depth, pool, &|_, _| ())
+    }
+
+    /// The same, and `on_trial` gets each trial as soon as it is done.
+    pub fn choices_with(
+        &self,
+        searches: &[Explored],
+        depth: Depth,
+        pool: Pool<'_>,
+        on_trial: &dyn Fn(&Choice, &Trial),
+    ) -> Vec<Choice> {
         let situations = self.situations().into_iter();
-        situations.map(|situation| self.choose(situation, searches, depth, pool)).collect()
+        situations
+            .map(|situation| self.choose(situation, searches, depth, pool, on_trial))
+            .collect()
     }
 
     fn choose(
@@ -118,6 +131,7 @@ impl Plan {
         searches: &[Explored],
         depth: Depth,
         pool: Pool<'_>,
+        on_trial: &dyn Fn(&Choice, &Trial),
     ) -> Choice {
         let mut choice = Choice { situation, trials: Vec::new(), loses_in: Vec::new() };
         for &setting in self.candidates(situation) {
@@ -128,7 +142,13 @@ impl Plan {
                     break;
                 }
             }
-            choice.trials.push(self.trial(situation, setting, searches.get(setting), depth, pool));
+
+            let trial = self.trial(situation, setting, searches.get(setting), depth, pool);
+            // Where some loss is fine, nothing has to be tried.
+            if situation != Situation::SomeLoss {
+                on_trial(&choice, &trial);
+            }
+            choice.trials.push(trial);
         }
 
         if let Some(setting) = choice.met_by() {

@@ -20,6 +20,7 @@ mod incidents;
 mod load;
 mod on_kafka;
 mod order;
+mod parts;
 mod report;
 mod situation;
 
@@ -270,7 +271,12 @@ impl Plan {
 
     /// Makes the runs and the attacks of all cells.
     pub fn cells(&self, depth: Depth, pool: Pool<'_>) -> Vec<Cell> {
-        let places = Vec::from_iter(itertools::iproduct!(0..self.settings(), 0..INCIDENTS.len()));
+        (0..self.settings()).flat_map(|setting| self.row(setting, depth, pool)).collect()
+    }
+
+    /// The same for the cells of one setting.
+    pub fn row(&self, setting: usize, depth: Depth, pool: Pool<'_>) -> Vec<Cell> {
+        let places = Vec::from_iter((0..INCIDENTS.len()).map(|incident| (setting, incident)));
         let scenarios =
             Vec::from_iter(places.iter().map(|&(row, incident)| self.scenario(row, incident).0));
 

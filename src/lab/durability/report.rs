@@ -1,10 +1,10 @@
 //! The report in its forms: the picture, the pages, the JSON and the terminal's summary.
 
-use std::path::Path;
-use std::{fs, io};
+use std::io;
 
 use faultline_explore::Witness;
 use faultline_report::chart::{Grid, GridCell, GridRow, Picture, Shade, number};
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::{self, Neighbours, Origin};
 use faultline_report::{
     Harm, JudgedRun, Language, Look, Mode, Text, assumed, mechanism, median, wrap,
@@ -296,19 +296,16 @@ impl Durability<'_> {
     ///
     /// # Errors
     /// A file cannot be written.
-    pub fn write(&self, directory: &Path) -> io::Result<()> {
-        for folder in ["cells", "choices", "losses"] {
-            fs::create_dir_all(directory.join(folder))?;
-        }
-        self.write_choices(directory)?;
+    pub fn write(&self, folder: &OutputFolder) -> io::Result<()> {
+        self.write_choices(folder)?;
 
         let mut modes = Vec::new();
         for cell in &self.results.cells {
             let text = self.scenario(cell);
             modes.push(cell.losing().next().and_then(|run| mode_of(&text, run.seed)));
-            fs::write(directory.join(format!("cells/{}.toml", cell.name())), text)?;
+            folder.write(format!("cells/{}.toml", cell.name()), text)?;
             if let Some(loss) = cell.beaten().filter(|loss| loss.needs_defect) {
-                fs::write(directory.join(defect_file(cell)), &loss.scenario)?;
+                folder.write(defect_file(cell), &loss.scenario)?;
             }
         }
 
@@ -318,7 +315,7 @@ impl Durability<'_> {
                 smallest.push(None);
                 continue;
             };
-            write_witness(witness, directory)?;
+            write_witness(witness, folder)?;
             let (report, _) = witness.run()?;
             smallest.push(Some(report));
         }
@@ -326,14 +323,15 @@ impl Durability<'_> {
         for (language, suffix) in [(Language::English, ""), (Language::Chinese, ".zh")] {
             let words = Words { language };
             let picture = format!("durability{suffix}");
-            self.picture(words).save(directory, &picture)?;
-            self.load_chart(words).save(directory, &format!("load{suffix}"))?;
+            self.picture(words).save(folder, &picture)?;
+            self.load_chart(words).save(folder, &format!("load{suffix}"))?;
             let [markdown, html] =
                 self.pages(words, &picture, &modes, &smallest).map_err(io::Error::other)?;
-            fs::write(directory.join(format!("README{suffix}.md")), markdown + "\n")?;
-            fs::write(directory.join(format!("report{suffix}.html")), html + "\n")?;
+            folder.write(format!("README{suffix}.md"), markdown + "\n")?;
+            folder.write(format!("report{suffix}.html"), html + "\n")?;
         }
-        fs::write(directory.join("report.json"), self.json(Language::English))
+        folder.write("report.json", self.json(Language::English))?;
+        Ok(())
     }
 
     /// Describes the smallest loss of one setting.
@@ -565,6 +563,23 @@ impl Durability<'_> {
             wrap(&mut text, &remark, "", look);
         }
         text
+    }
+}
+
+impl Plan {
+    /// Fails if [`Durability::write`] could not write a file whose name is known before the runs.
+    pub fn check_folder(&self, folder: &OutputFolder) -> io::Result<()> {
+        folder.check(["report.json"])?;
+        for suffix in ["", ".zh"] {
+            let names = ["README.md", "report.html", "durability.svg", "load.svg"];
+            folder.check(names.map(|name| name.replace('.', &format!("{suffix}."))))?;
+        }
+
+        for setting in &SETTINGS[..self.settings()] {
+            let file = |incident| format!("cells/{incident}-{}.toml", setting.name);
+            folder.check(INCIDENTS.iter().map(|incident| file(incident.name)))?;
+        }
+        Ok(())
     }
 }
 

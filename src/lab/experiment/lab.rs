@@ -8,12 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use faultline_judge::RunOutcome;
 use faultline_protocol::defect::Asked;
+use faultline_runner::interrupt;
 use faultline_runner::results::Reference;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Action, Comparison, DiskAction, Fault, Scenario, Variant};
@@ -77,23 +78,18 @@ impl Budget {
 /// The threads for trials. Labs that are open at the same time share them evenly.
 pub struct Workers {
     jobs: usize,
-    stop: Option<&'static AtomicBool>,
     open_labs: AtomicUsize,
     finished_trials: AtomicU64,
 }
 
 impl Workers {
-    /// Once `stop` is set, no trial begins, and nobody waits for those that have begun.
-    pub fn new(jobs: usize, stop: Option<&'static AtomicBool>) -> Arc<Workers> {
-        Arc::new(Workers { jobs, stop, open_labs: 0.into(), finished_trials: 0.into() })
+    /// After an [`interrupt`], no trial begins, and nobody waits for those that have begun.
+    pub fn new(jobs: usize) -> Arc<Workers> {
+        Arc::new(Workers { jobs, open_labs: 0.into(), finished_trials: 0.into() })
     }
 
     pub fn finished_trials(&self) -> u64 {
         self.finished_trials.load(Ordering::Relaxed)
-    }
-
-    fn is_stopped(&self) -> bool {
-        self.stop.is_some_and(|stop| stop.load(Ordering::Relaxed))
     }
 
     fn jobs_of_one_lab(&self) -> usize {
@@ -116,14 +112,16 @@ impl Workers {
         drop(sender);
 
         let mut finished = Vec::new();
-        while finished.len() < count && !self.is_stopped() {
+        while finished.len() < count && !interrupt::is_requested() {
             match receiver.recv_timeout(STOP_CHECKED_EVERY) {
                 Ok(trial) => {
                     finished.push(trial);
                     self.finished_trials.fetch_add(1, Ordering::Relaxed);
                 }
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => panic!("a trial could not be judged"),
+                Err(RecvTimeoutError::Disconnected) => {
+                    assert!(interrupt::is_requested(), "a trial could not be judged");
+                }
             }
         }
         finished
@@ -141,7 +139,7 @@ pub struct Resources {
 
 impl From<Budget> for Resources {
     fn from(budget: Budget) -> Resources {
-        Resources { budget, workers: Workers::new(1, None), original: None }
+        Resources { budget, workers: Workers::new(1), original: None }
     }
 }
 
@@ -412,7 +410,7 @@ impl<'a> Lab<'a> {
     pub fn prepare(&mut self, likely: impl IntoIterator<Item = (Plan, u64)>) {
         assert!(self.reference.is_none(), "trials of programs run in turn");
         let size = self.affordable_trials().min(self.workers.jobs_of_one_lab() as u64);
-        if size == 0 || self.workers.is_stopped() {
+        if size == 0 || interrupt::is_requested() {
             return;
         }
 
@@ -442,7 +440,7 @@ impl<'a> Lab<'a> {
 
     /// The reason why a trial was [`Spent`].
     pub fn limit(&self) -> Limit {
-        if self.workers.is_stopped() { Limit::Interrupt } else { self.budget.limit() }
+        if interrupt::is_requested() { Limit::Interrupt } else { self.budget.limit() }
     }
 
     pub fn left(&self) -> Budget {

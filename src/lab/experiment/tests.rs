@@ -170,7 +170,7 @@ fn neither_the_jobs_nor_a_given_original_change_where_the_budget_ends() {
 
         let original = Some(Original::of(&scenario, 0, &outcome));
         let together =
-            investigated(&text, Resources { budget, workers: Workers::new(5, None), original });
+            investigated(&text, Resources { budget, workers: Workers::new(5), original });
         assert_eq!(alone.experiments, together.experiments);
         assert_eq!(alone.remedies, together.remedies);
 
@@ -189,7 +189,7 @@ fn neither_the_jobs_nor_a_given_original_change_where_the_budget_ends() {
 #[test]
 fn a_prepared_trial_runs_once_and_is_paid_for_only_when_it_is_asked_for() {
     let scenario = faultline_scenario::parse("test", "", SINGLE).expect("it is valid");
-    let workers = Workers::new(3, None);
+    let workers = Workers::new(3);
     let budget = Budget { runs: 3, ..Budget::RUN };
     let mut lab = Lab::open(
         &scenario,

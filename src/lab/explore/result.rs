@@ -422,10 +422,18 @@ impl Witness {
     /// # Errors
     /// The text is no valid scenario, which is a bug.
     pub fn run(&self) -> io::Result<(JudgedRun, RunOutcome)> {
-        let name = Path::new(&self.file).file_stem().unwrap_or_default().to_string_lossy();
-        let scenario = parse(&name, &self.file, &self.scenario)
-            .map_err(|error| io::Error::other(error.render(false, 100)))?;
+        let scenario = self.parsed()?;
         let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::for_diagram());
         Ok((JudgedRun::of(&scenario, 0, &outcome), outcome))
+    }
+
+    /// Reads its scenario.
+    ///
+    /// # Errors
+    /// The text is no valid scenario, which is a bug.
+    pub fn parsed(&self) -> io::Result<faultline_scenario::Scenario> {
+        let name = Path::new(&self.file).file_stem().unwrap_or_default().to_string_lossy();
+        parse(&name, &self.file, &self.scenario)
+            .map_err(|error| io::Error::other(error.render(false, 100)))
     }
 }

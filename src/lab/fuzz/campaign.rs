@@ -16,6 +16,7 @@ use faultline_judge::{
     Cause, Class, Failure, Finding, Guarantee, Guaranteed, RunOutcome, examine, examine_all,
 };
 use faultline_protocol::defect::{Defect, Defects};
+use faultline_runner::interrupt;
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, ScenarioError};
@@ -29,7 +30,7 @@ use super::features::{Features, Pairs};
 use super::hunt::{self, Reached, Trial};
 use super::modes::Modes;
 use super::second_opinion::Explained;
-use super::shrink::{self, Budget, Shrunk};
+use super::shrink::{self, Shrunk};
 use super::tested::Tested;
 use super::{Profile, generate, known, reparsed};
 use crate::second_opinion;
@@ -150,15 +151,16 @@ impl Campaign {
         tally.tested.clone().unwrap_or_default().gap(own.variants[0].tolerance.as_ref())
     }
 
-    /// The scenario of a seed for a file, in which no fault waits for a budget.
+    /// The scenario of a seed for a file, in which no fault waits for a budget. That takes a run,
+    /// so after Ctrl-C the faults stay as they were drawn.
     pub fn saved_scenario(&self, seed: u64) -> Scenario {
         let drawn = self.scenario(seed);
         if drawn.variants[0].tolerance.is_none() {
             return drawn;
         }
 
-        let outcome = run_one(&drawn, 0, drawn.seed, RunOptions::default());
-        shrink::as_admitted(&drawn, &outcome).unwrap_or(drawn)
+        let outcome = interrupt::catch(|| run_one(&drawn, 0, drawn.seed, RunOptions::default()));
+        outcome.and_then(|outcome| shrink::as_admitted(&drawn, &outcome)).unwrap_or(drawn)
     }
 
     fn scenario_with(&self, defects: Defects, seed: u64) -> Scenario {
@@ -231,18 +233,20 @@ impl Campaign {
         Some(Found { failure: attempt(self, seed).failure?, seeds: BTreeSet::from([seed]) })
     }
 
-    /// Shrinks the failing run with the lowest seed.
-    pub fn shrink(&self, found: &Found) -> Shrunk {
+    /// Shrinks the failing run with the lowest seed. `on_smaller` gets each scenario that is the
+    /// smallest so far.
+    pub fn shrink(&self, found: &Found, on_smaller: &dyn Fn(&Scenario)) -> Shrunk {
         let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
             let ((failure, _), _) = self.examine(found.seed(), scenario, outcome);
             failure
         };
-        let shrink = match self.own {
-            Some(_) => shrink::shrink_faults,
-            None if self.shows_harm(found.seed()) => shrink::shrink_harm,
-            None => shrink::shrink,
+        let keep = match self.own {
+            Some(_) => shrink::Keep::Setup,
+            None if self.shows_harm(found.seed()) => shrink::Keep::Harm,
+            None => shrink::Keep::Nothing,
         };
-        shrink(&self.scenario(found.seed()), found.failure.clone(), &oracle, Budget::default())
+        let scenario = self.scenario(found.seed());
+        shrink::shrink_keeping(keep, &scenario, found.failure.clone(), &oracle, on_smaller)
     }
 }
 

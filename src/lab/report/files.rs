@@ -2,8 +2,7 @@
 //! adds the histories and traces of the runs that the page shows.
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::{fs, io};
+use std::io;
 
 use faultline_judge::{Damage, RunOutcome};
 use faultline_protocol::TopicPartition;
@@ -15,6 +14,7 @@ use super::html::{html, tab_of, told};
 use super::index::{self, Row};
 use crate::answer::diagram;
 use crate::chart::{self, Course, OfRuns};
+use crate::folder::OutputFolder;
 use crate::page::{Neighbours, Origin, Packing};
 use crate::phrases::ruling_text;
 use crate::player::{self, Tab};
@@ -25,6 +25,11 @@ use crate::{JudgedRun, Language, Report, Sample};
 pub const UNLISTED: Neighbours = Neighbours::beside("durability.svg");
 /// The neighbours of a report that [`write_combined`] lists.
 pub const LISTED: Neighbours = Neighbours { home: Some("../index.html"), picture: "../index.svg" };
+
+/// The charts that a report can have.
+const CHARTS: [&str; 5] = ["durability", "latency", "timeline", "lag", "disks"];
+/// The files of the sequence diagram, if the report has one.
+const DIAGRAMS: [&str; 3] = ["sequence.svg", "sequence.mmd", "sequence.zh.svg"];
 
 /// The most bytes that the variants of a scenario keep together for its one diagram.
 const CAPTURES_BYTES_MAX: usize = 256 << 20;
@@ -91,31 +96,53 @@ impl Kept {
     }
 }
 
-/// Writes the files of one scenario into `directory`, which it creates, and notes their names in
-/// `runs`. `kept` has the runs that are shown in detail, each with its index in `runs`.
+/// Fails if [`write`] could not write a file whose name is known before the runs.
+pub fn check(folder: &OutputFolder, keep: Keep) -> io::Result<()> {
+    folder.check(["report.json", "report.html"])?;
+    folder.check(pictures_of_any_report())?;
+    if keep.trace {
+        folder.check(["trace.jsonl"])?;
+    }
+    if keep.history {
+        folder.check(["history.jsonl"])?;
+    }
+    Ok(())
+}
+
+fn pictures_of_any_report() -> impl Iterator<Item = String> {
+    let charts = CHARTS.iter().flat_map(|name| [format!("{name}.svg"), format!("{name}.zh.svg")]);
+    charts.chain(DIAGRAMS.map(str::to_owned))
+}
+
+/// Writes the files of one scenario, and notes their names in `runs`. `kept` has the runs that are
+/// shown in detail, each with its index in `runs`.
 pub fn write(
-    directory: &Path,
+    folder: &OutputFolder,
     runs: &mut [JudgedRun],
     kept: Vec<(usize, Kept)>,
     neighbours: Neighbours,
     packing: Packing,
 ) -> io::Result<()> {
-    fs::create_dir_all(directory)?;
     for (run, of_run) in &kept {
         let report = &mut runs[*run];
         let suffix =
             if kept.len() == 1 { String::new() } else { format!("-{}", file_label(report)) };
         report.recording.event_digests.clone_from(&of_run.event_digests);
         report.recording.history =
-            save_lines(directory, &format!("history{suffix}"), of_run.history.as_deref())?;
+            save_lines(folder, &format!("history{suffix}"), of_run.history.as_deref())?;
         report.recording.trace =
-            save_lines(directory, &format!("trace{suffix}"), of_run.trace.as_deref())?;
+            save_lines(folder, &format!("trace{suffix}"), of_run.trace.as_deref())?;
     }
-    fs::write(directory.join("report.json"), packing.json(&Report::of(runs))?)?;
+    folder.write("report.json", packing.json(&Report::of(runs))?)?;
+
+    // The pictures of an earlier run would mislead.
+    for name in pictures_of_any_report() {
+        folder.remove(name)?;
+    }
 
     let detailed: Vec<&JudgedRun> = kept.iter().map(|(run, _)| &runs[*run]).collect();
     if detailed.is_empty() {
-        return Ok(());
+        return folder.remove("report.html");
     }
     let leading = told(&detailed);
     let of_leading =
@@ -125,7 +152,7 @@ pub fn write(
     let mut charts = BTreeMap::<&str, String>::new();
     for language in Language::ALL {
         for (name, picture) in pictures(runs, &detailed, leading, course, language) {
-            let element = save_chart(directory, name, &picture, packing, language)?;
+            let element = save_chart(folder, name, &picture, packing, language)?;
             charts.entry(name).or_default().push_str(&element);
         }
     }
@@ -135,28 +162,25 @@ pub fn write(
         None => Ok(None),
     };
 
-    let files =
-        ["sequence.svg", "sequence.mmd", "sequence.zh.svg"].map(|name| directory.join(name));
     if let Ok(Some(diagram)) = &diagram {
-        fs::write(&files[0], diagram.svg(Language::English))?;
-        fs::write(&files[1], diagram.mermaid(Language::English))?;
-        fs::write(&files[2], diagram.svg(Language::Chinese))?;
+        let [english, mermaid, chinese] = DIAGRAMS;
+        folder.write(english, diagram.svg(Language::English))?;
+        folder.write(mermaid, diagram.mermaid(Language::English))?;
+        folder.write(chinese, diagram.svg(Language::Chinese))?;
         charts.extend(Language::ALL.map(|language| (language.code(), diagram.html(language))));
-    } else {
-        // Files that exist are those of an earlier run, and would mislead.
-        files.iter().filter(|file| file.exists()).try_for_each(fs::remove_file)?;
     }
 
     let lacks_frames = diagram.is_err();
     let tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
     let page = html(&detailed, &tabs, runs, charts, lacks_frames, neighbours, packing);
-    fs::write(directory.join("report.html"), page.map_err(io::Error::other)?)
+    folder.write("report.html", page.map_err(io::Error::other)?)?;
+    Ok(())
 }
 
 /// Returns the element that shows a chart to the readers of one language. An English chart is
 /// always saved, and another one only if the page links to it.
 fn save_chart(
-    directory: &Path,
+    folder: &OutputFolder,
     name: &str,
     picture: &chart::Picture,
     packing: Packing,
@@ -166,7 +190,7 @@ fn save_chart(
     let is_english = language == Language::English;
     let stem = if is_english { name.to_owned() } else { format!("{name}.{code}") };
     if is_english || packing == Packing::Compact {
-        picture.save(directory, &stem)?;
+        picture.save(folder, &stem)?;
     }
 
     let figure = match packing {
@@ -177,10 +201,14 @@ fn save_chart(
 }
 
 /// Saves JSON Lines if there are any, and returns the name of their file.
-fn save_lines(directory: &Path, stem: &str, text: Option<&[u8]>) -> io::Result<Option<String>> {
+fn save_lines(
+    folder: &OutputFolder,
+    stem: &str,
+    text: Option<&[u8]>,
+) -> io::Result<Option<String>> {
     let Some(text) = text else { return Ok(None) };
     let name = format!("{stem}.jsonl");
-    fs::write(directory.join(&name), text)?;
+    folder.write(&name, text)?;
     Ok(Some(name))
 }
 
@@ -212,24 +240,26 @@ fn pictures(
     pictures
 }
 
-/// Writes the player that the [compact](Packing::Compact) reports below `directory` load.
-pub fn write_shared(directory: &Path) -> io::Result<()> {
-    fs::create_dir_all(directory)?;
-    fs::write(directory.join(player::SHARED_FILE), player::shared_script())
+/// Writes the player that the [compact](Packing::Compact) reports below `folder` load. It first
+/// checks that [`write_combined`] can follow.
+pub fn begin_combined(folder: &OutputFolder) -> io::Result<()> {
+    folder.check(["report.json", "index.html", "index.svg"])?;
+    folder.write(player::SHARED_FILE, player::shared_script())?;
+    Ok(())
 }
 
-/// Writes `report.json`, `index.html` and the chart of several scenarios. `directory` is the parent
+/// Writes `report.json`, `index.html` and the chart of several scenarios. `folder` is the parent
 /// of their own directories.
 pub fn write_combined(
-    directory: &Path,
+    folder: &OutputFolder,
     json: &str,
     scenarios: &[Row],
     origin: Origin,
 ) -> io::Result<()> {
     let picture =
         chart::of_scenarios(&scenarios.iter().map(|row| &row.samples[..]).collect::<Vec<_>>());
-    picture.save(directory, "index")?;
-    fs::write(directory.join("report.json"), json)?;
+    picture.save(folder, "index")?;
+    folder.write("report.json", json)?;
 
     let durability = |row: &Row| {
         chart::of_example(&row.scenario, &row.assumed, &row.acks_samples).html(Language::English)
@@ -241,7 +271,8 @@ pub fn write_combined(
         &picture.html(Language::English),
         &origin,
     );
-    fs::write(directory.join("index.html"), page.map_err(io::Error::other)?)
+    folder.write("index.html", page.map_err(io::Error::other)?)?;
+    Ok(())
 }
 
 /// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved

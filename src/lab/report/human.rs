@@ -72,6 +72,18 @@ impl FirstAnswer {
         detail: Detail,
     ) -> FirstAnswer {
         let run = answering_with(runs.iter(), gets_experiments);
+        let mut first = FirstAnswer::of_run(run, runs, look, detail);
+        first.text.push('\n');
+        write_table(&mut first.text, runs, look, detail);
+        first
+    }
+
+    /// Only the harm of one run and its mechanism. [`FirstAnswer::rest_of_answer`] continues it.
+    pub fn without_table(run: &JudgedRun, look: Look) -> FirstAnswer {
+        FirstAnswer::of_run(run, std::slice::from_ref(run), look, Detail::Brief)
+    }
+
+    fn of_run(run: &JudgedRun, runs: &[JudgedRun], look: Look, detail: Detail) -> FirstAnswer {
         let opening = Opening::of(run, runs, look.language);
 
         let mut text = String::new();
@@ -85,16 +97,29 @@ impl FirstAnswer {
             write_parts(&mut text, opening.why(), &opening, look);
         }
 
-        text.push('\n');
-        write_table(&mut text, runs, look, detail);
         FirstAnswer { text, opening, is_why_open, look, detail }
     }
 
-    /// The rest of the report, from the same runs with their experiments. It repeats the harm and
-    /// its mechanism only if those have changed.
+    /// The rest of the report, from the same runs with their experiments.
     pub fn rest(self, runs: &[JudgedRun]) -> String {
-        let FirstAnswer { mut text, opening: first, is_why_open, look, detail } = self;
-        let printed = text.len();
+        let printed = self.text.len();
+        let mut text = self.text.clone() + &self.rest_of_answer(runs);
+
+        // A brief report has no line to spare on a screen.
+        if self.detail == Detail::Everything && text.len() > printed {
+            text.push('\n');
+        }
+
+        // The story gets the room that both halves leave on the screen.
+        write_details(&mut text, runs, self.look, self.detail);
+        text.split_off(printed)
+    }
+
+    /// The parts of the answer that need experiments. It repeats the harm and its mechanism only if
+    /// those have changed.
+    pub fn rest_of_answer(&self, runs: &[JudgedRun]) -> String {
+        let &FirstAnswer { opening: ref first, is_why_open, look, .. } = self;
+        let mut text = String::new();
         let run = answering(runs.iter());
         let opening = Opening::of(run, runs, look.language);
 
@@ -106,15 +131,7 @@ impl FirstAnswer {
         let known = if is_why_told { first.why().len() } else { 0 };
         write_parts(&mut text, &opening.parts[known..], &opening, look);
         write_hint(&mut text, run, runs, look);
-
-        // A brief report has no line to spare on a screen.
-        if detail == Detail::Everything && text.len() > printed {
-            text.push('\n');
-        }
-
-        // The story gets the room that both halves leave on the screen.
-        write_details(&mut text, runs, look, detail);
-        text.split_off(printed)
+        text
     }
 }
 
@@ -294,14 +311,6 @@ fn write_total(text: &mut String, runs: &[JudgedRun], look: Look) {
         code,
         &format!("{}{failed}{joint} {}", count(runs.len() as u64, "run"), claim.sentence()),
     );
-}
-
-/// Writes why one run of a program failed. The caller has its own table and total.
-pub fn write_failure(text: &mut String, run: &JudgedRun, look: Look) {
-    write_answer(text, std::slice::from_ref(run), look);
-    write_failed(text, std::iter::once(run), true, look);
-    write_account(text, run, look);
-    write_applications(text, run, run.first_story(), look);
 }
 
 fn write_account(text: &mut String, run: &JudgedRun, look: Look) {

@@ -1,10 +1,12 @@
 //! The JSON of `faultline run`. Its names are a contract, so some are older than those in the code.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use faultline_explain::Explanation;
 use faultline_judge::check::{Anomaly, Evidence, Percentiles};
 use faultline_judge::{Damage, Finding};
+use faultline_scenario::SavedScenario;
 use faultline_statement::Statement;
 use faultline_timeline::DiskUse;
 use faultline_timeline::errors::ErrorCount;
@@ -12,20 +14,57 @@ use faultline_timeline::groups::Consumers;
 use faultline_timeline::mirror::Failover;
 use faultline_verdict::*;
 use indexmap::IndexMap;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::share::Outcome;
 use crate::{Answer, answer, headline, story_lines, story_title};
+
+static BUILD: OnceLock<&str> = OnceLock::new();
+
+/// The Faultline that writes a report. Only the same build must give the same digests.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Version {
+    pub version: String,
+    /// A hash of the sources, which only the programs know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
+}
+
+impl Version {
+    pub fn current() -> Version {
+        let build = BUILD.get().map(|build| (*build).to_owned());
+        Version { version: env!("CARGO_PKG_VERSION").to_owned(), build }
+    }
+
+    /// A program calls this once, before it writes a report.
+    pub fn set_build(build: &'static str) {
+        BUILD.get_or_init(|| build);
+    }
+}
+
+impl std::fmt::Display for Version {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.build {
+            Some(build) => write!(f, "{} (build {build})", self.version),
+            None => f.write_str(&self.version),
+        }
+    }
+}
 
 /// Several runs, as saved in `report.json`.
 #[derive(Serialize)]
 pub struct Report<'a> {
     pub schema: u32,
+    #[serde(flatten)]
+    version: Version,
     runs: Vec<WithResult<'a>>,
     pub summary: Summary,
     /// The frequency of each outcome, for the variants that ran under several seeds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outcomes: Vec<Outcome<'a>>,
+    /// The scenarios from which `replay` repeats the runs. Each run names its own by `file`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    scenarios: Vec<&'a SavedScenario>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -51,6 +90,10 @@ impl<'a> Report<'a> {
         let of_many = variants.values().filter(|runs| runs.len() > 1);
         let outcomes = of_many.flat_map(|runs| Outcome::all(runs)).collect();
 
+        let saved = runs.iter().filter_map(|run| run.saved.as_deref());
+        let by_file: IndexMap<&str, _> = saved.map(|saved| (saved.file.as_str(), saved)).collect();
+        let scenarios = by_file.into_values().collect();
+
         let runs = runs.iter().map(|run| WithResult {
             headline: headline(run),
             claim: run.conclusion.result_of_expectations(),
@@ -58,7 +101,8 @@ impl<'a> Report<'a> {
             run: RunJson::of(run),
             statements: run.statements(),
         });
-        Report { schema: SCHEMA, runs: runs.collect(), summary, outcomes }
+        let version = Version::current();
+        Report { schema: SCHEMA, version, runs: runs.collect(), summary, outcomes, scenarios }
     }
 
     /// The JSON, with a final newline.

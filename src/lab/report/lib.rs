@@ -10,8 +10,7 @@
 //! 4. [`files::write`] saves that JSON and a page. The page has a [`chart`] of the losses, and the
 //!    [`player`], which shows the partition moment by moment.
 //!
-//! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything, and only
-//! [`http`] opens a port.
+//! Plain data in, text out. Only [`folder`] writes anything, and only [`http`] opens a port.
 
 mod answer;
 #[cfg(not(target_family = "wasm"))]
@@ -20,6 +19,8 @@ mod clients;
 mod columns;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;
+#[cfg(not(target_family = "wasm"))]
+pub mod folder;
 pub mod glossary;
 mod headline;
 #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]
@@ -62,11 +63,10 @@ pub use faultline_verdict::{
 pub use headline::{all_clear, headline, is_harmless, result, run_name, title};
 pub use html::tab;
 pub use human::{
-    Detail, FirstAnswer, LINES_MAX, human, write_answer, write_applications, write_failure,
-    write_tried,
+    Detail, FirstAnswer, LINES_MAX, human, write_answer, write_applications, write_tried,
 };
 pub use index::Row;
-pub use json::{Report, RunJson, Summary};
+pub use json::{Report, RunJson, Summary, Version};
 pub use junit::{junit, junit_of_interrupted, junit_of_search, junit_report};
 pub use look::{Look, wrap};
 pub use markdown::markdown;

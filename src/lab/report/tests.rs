@@ -630,7 +630,7 @@ fn a_report_directory_holds_page_history_and_trace() {
     };
     let kept: Vec<(usize, Kept)> = (0..3).map(kept).collect();
     files::write(
-        directory.path(),
+        &crate::folder::OutputFolder::new(directory.path()),
         &mut reports,
         kept,
         files::LISTED,

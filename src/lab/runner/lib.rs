@@ -26,6 +26,7 @@ pub mod commands;
 mod crashes;
 pub mod environment;
 pub mod export;
+pub mod interrupt;
 mod lifecycle;
 mod member;
 pub mod nemesis;

@@ -26,6 +26,8 @@ pub struct Command {
     pub logins: BTreeMap<String, String>,
     /// A file in which the program finds the run's certificate authority, in place of its own.
     pub ca_file: Option<String>,
+    /// It is no periodic job, so nothing starts it again after it has ended with 0.
+    pub keeps_running: bool,
 }
 
 /// The machines that run the same command on the same topic. They share the work, as the members of
@@ -187,6 +189,7 @@ pub(super) fn read(
         check: section.text("check", diagnostics).map(|text| text.value),
         logins: pairs(section, "logins", "a password", diagnostics),
         ca_file: ca_file.map(|text| text.value),
+        keeps_running: section.boolean("keeps-running", diagnostics).is_some_and(|flag| flag.value),
         ..command
     };
     Some((name, command))
@@ -208,6 +211,7 @@ pub(super) fn launch(
             "check",
             "logins",
             "ca-file",
+            "keeps-running",
         ];
         for key in dependent.iter().filter(|key| section.has(key)) {
             diagnostics

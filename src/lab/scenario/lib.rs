@@ -37,6 +37,7 @@ mod properties;
 mod quantity;
 mod render;
 mod resolve;
+mod saved;
 mod schema;
 pub mod settings;
 mod share;
@@ -64,6 +65,7 @@ pub use faults::{
 pub use mirror::{FailoverOffsets, MIRROR, Mirror};
 pub use model::*;
 pub use render::{fault_table, format_duration, render};
+pub use saved::SavedScenario;
 pub use schema::schema;
 pub use share::{SHARE_KEYS, ShareKey, Sharing};
 pub use shipped::{Shipped, ShippedScenario, Source, UnknownName};

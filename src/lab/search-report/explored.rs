@@ -5,8 +5,10 @@ use std::path::Path;
 
 use faultline_explore::{Explored, Witness};
 use faultline_report::files::{self, Keep, Kept};
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::{Packing, quote};
 use faultline_report::{Look, wrap};
+use faultline_scenario::SavedScenario;
 use itertools::Itertools as _;
 
 /// The result for a terminal.
@@ -25,17 +27,13 @@ pub fn text(explored: &Explored, look: Look) -> String {
     text
 }
 
-/// Writes the scenario and the page of a witness. A relative path starts at `directory`.
-pub fn write_witness(witness: &Witness, directory: &Path) -> io::Result<()> {
-    let path = directory.join(&witness.file);
-    let (report, outcome) = witness.run()?;
+/// Writes the scenario and the page of a witness. A relative path starts at `folder`.
+pub fn write_witness(witness: &Witness, folder: &OutputFolder) -> io::Result<()> {
+    folder.write(&witness.file, &witness.scenario)?;
+
+    let (mut report, outcome) = witness.run()?;
+    report.saved = Some(SavedScenario::of(&witness.parsed()?, &witness.scenario).into());
     let kept = vec![(0, Kept::of(&report, &outcome, Keep::default())?)];
-    files::write(
-        &path.with_extension(""),
-        &mut [report],
-        kept,
-        files::UNLISTED,
-        Packing::Standalone,
-    )?;
-    std::fs::write(path, &witness.scenario)
+    let of_page = folder.subfolder(Path::new(&witness.file).with_extension(""));
+    files::write(&of_page, &mut [report], kept, files::UNLISTED, Packing::Standalone)
 }

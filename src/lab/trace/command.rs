@@ -116,6 +116,8 @@ pub enum CommandEvent {
     },
     /// It is a companion, and `processing-fails` has made it fail a call.
     FailedCall,
+    /// It has computed for ten processor seconds without a system call, which ends the run.
+    Spun,
 }
 
 /// The exit code and the output of a program's check.
@@ -201,6 +203,7 @@ impl fmt::Display for CommandEvent {
             CommandEvent::AskedToJoin => f.write_str("asked to join a group"),
             CommandEvent::Listens { port } => write!(f, "listens on port {port}"),
             CommandEvent::FailedCall => f.write_str("failed a call with an error"),
+            CommandEvent::Spun => f.write_str("kept computing without a system call"),
             CommandEvent::Flushed => f.write_str("called fsync"),
             CommandEvent::Numbered { number, text } => {
                 write!(f, "sent `{text}` as record {number}")

@@ -1,11 +1,12 @@
 //! The way from the outcome of a run to its answer.
 
 use std::cell::LazyCell;
+use std::sync::Arc;
 
 use faultline_account::{Account, Figures, Servers, Total};
 use faultline_explain::{Explanation, Run, events_of_stories};
 use faultline_judge::RunOutcome;
-use faultline_scenario::Scenario;
+use faultline_scenario::{SavedScenario, Scenario};
 use faultline_statement::Mode;
 use indexmap::IndexMap;
 
@@ -23,6 +24,8 @@ pub struct JudgedRun {
     pub file: String,
     /// The values of `--set`, which have changed what `file` says.
     pub overrides: Vec<String>,
+    /// What `replay` needs of the scenario. The command that saves this run provides it.
+    pub saved: Option<Arc<SavedScenario>>,
     /// The folder of a shipped scenario, whose `file` is only its name.
     pub shipped_in: Option<&'static str>,
     /// The claim of the scenario.
@@ -162,6 +165,7 @@ fn judge(
         scenario: scenario.name.clone(),
         file: scenario.file.clone(),
         overrides: Vec::new(),
+        saved: None,
         shipped_in: None,
         title: scenario.title.clone(),
         assumed: assumed(scenario),

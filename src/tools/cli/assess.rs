@@ -9,18 +9,28 @@ use faultline_cli::tools::assess::{AssessArgs, Format};
 use faultline_cli::{Exit, announce_report, complain, pool, print, stdout_look, to_json};
 use faultline_inventory::{Inputs, Inventory};
 use faultline_report::Text;
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::{self, Origin, quote};
+
+/// Only an assessment with something to fix has these files.
+const FIXES: [&str; 2] = [SCRIPT, "reassignment.json"];
+const SCRIPT: &str = "fixes.sh";
 
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     let rules = rules(args)?;
     let baseline = args.baseline.as_deref().map(baseline).transpose()?;
-    let out = folder_of_report(args);
+    let out = OutputFolder::new(folder_of_report(args));
     let node = args
         .restart
         .as_deref()
         .map(str::parse)
         .transpose()
         .map_err(|why| anyhow!("--restart: {why}"))?;
+
+    if node.is_none() {
+        out.check(["report.json", "report.md", "report.html", "topics.svg", "cluster.toml"])?;
+        out.check(fixes_to_replace(args, &out))?;
+    }
 
     let inventory = inventory(args)?;
     if let Some(node) = node {
@@ -44,12 +54,11 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     assessment.comparison = baseline.map(|baseline| baseline.compare(&assessment));
 
     let view = View {
-        directory: out.display().to_string(),
+        directory: out.path().display().to_string(),
         is_verbose: args.verbose,
         language: stdout_look().language,
     };
-    write(args, &out, &assessment, &view)
-        .with_context(|| format!("cannot write to {}", out.display()))?;
+    write(args, &out, &assessment, &view)?;
     print(&match args.format {
         Format::Human | Format::Markdown if let Some(changes) = assessment.changes(&view) => {
             changes
@@ -59,7 +68,7 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
         Format::Json => to_json(&assessment)?,
         Format::Junit => assessment.junit()?,
     })?;
-    announce_report(&out.join("report.html"), args.open);
+    announce_report(&out.path_of("report.html"), args.open);
 
     Ok(if assessment.fails() {
         Exit::Unexpected
@@ -154,10 +163,7 @@ fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
             .unwrap_or_default();
         let live = faultline_inventory::live::read(server, &config)?;
         if args.restart.is_none() {
-            let file = args.out.join("snapshot.json");
-            let json = to_json(&live)?;
-            let written = fs::create_dir_all(&args.out).and_then(|()| fs::write(&file, json));
-            written.with_context(|| format!("cannot write {}", file.display()))?;
+            OutputFolder::new(&args.out).write("snapshot.json", to_json(&live)?)?;
         }
         inputs.live = Some(live);
     }
@@ -222,38 +228,36 @@ fn origin(args: &AssessArgs) -> Origin {
     }
 }
 
+/// The files of [`FIXES`], except one that is an input of this assessment.
+fn fixes_to_replace(args: &AssessArgs, out: &OutputFolder) -> Vec<&'static str> {
+    let inputs = Vec::from_iter(args.files.iter().filter_map(|input| input.canonicalize().ok()));
+    let is_input =
+        |name: &str| out.path_of(name).canonicalize().is_ok_and(|path| inputs.contains(&path));
+    FIXES.into_iter().filter(|name| !is_input(name)).collect()
+}
+
 fn write(
     args: &AssessArgs,
-    out: &Path,
+    out: &OutputFolder,
     assessment: &Assessment,
     view: &View,
 ) -> anyhow::Result<()> {
-    fs::create_dir_all(out.join("runs"))?;
+    out.check(assessment.files.iter().map(|(name, _)| name))?;
 
     // The fixes of an earlier assessment must not be mistaken for those of this one.
-    for stale in ["fixes.sh", "reassignment.json"].map(|name| out.join(name)) {
-        let is_input =
-            args.files.iter().any(|input| input.canonicalize().ok() == stale.canonicalize().ok());
-        if stale.exists() && !is_input {
-            fs::remove_file(stale)?;
-        }
+    for name in fixes_to_replace(args, out) {
+        out.remove(name)?;
     }
 
-    let reports = [
-        ("report.json", to_json(assessment)?),
-        ("report.md", assessment.markdown(view)),
-        ("report.html", assessment.page(view, &origin(args))?),
-    ];
-    let reports = reports.map(|(name, text)| (name.to_owned(), text));
-    for (name, text) in assessment.files.iter().cloned().chain(reports) {
-        fs::write(out.join(&name), text)?;
-        #[cfg(unix)]
-        if name == "fixes.sh" {
-            fs::set_permissions(
-                out.join(name),
-                std::os::unix::fs::PermissionsExt::from_mode(0o755),
-            )?;
+    for (name, text) in &assessment.files {
+        if name == SCRIPT {
+            out.write_script(name, text)?;
+        } else {
+            out.write(name, text)?;
         }
     }
+    out.write("report.json", to_json(assessment)?)?;
+    out.write("report.md", assessment.markdown(view))?;
+    out.write("report.html", assessment.page(view, &origin(args))?)?;
     Ok(assessment.picture().save(out, "topics")?)
 }

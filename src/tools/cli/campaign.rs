@@ -1,12 +1,11 @@
 //! `faultline fuzz --on kafka`, and `faultline merge` for its shards.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use faultline_cli::fuzz::{FOUND, FuzzArgs, ProfileArg};
 use faultline_cli::merge::{self, MergeArgs};
 use faultline_cli::shard::Log;
@@ -16,6 +15,8 @@ use faultline_fuzz::shard::{Block, Shard};
 use faultline_real::campaign::{Played, RealCampaign, RealReport, Totals};
 use faultline_real::comparison::Bench;
 use faultline_real::nodes::Software;
+use faultline_report::folder::OutputFolder;
+use faultline_runner::interrupt;
 use faultline_runner::pool::{cores, for_each, lock};
 
 use crate::processor_seconds;
@@ -60,7 +61,7 @@ pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
     let shards = merge::read::<RealCampaign>(args)?;
     let (campaign, blocks) = merge::join_all(args, &shards)?;
     let played = blocks.into_iter().map(|(_, block)| block.result.clone()).collect();
-    conclude(campaign, played, args.out(), args.format.into())
+    conclude(campaign, played, &args.out(), args.format.into())
 }
 
 /// Plays the seeds of a campaign, or those of one shard. Without a shard, `is_over` can end it
@@ -73,7 +74,10 @@ fn play(
 ) -> anyhow::Result<Exit> {
     let shard = args.shard;
     let jobs = args.jobs.map_or_else(cores, usize::from);
-    let out = args.out.as_deref().unwrap_or(Path::new(FOUND));
+    let out = &OutputFolder::new(args.out.as_deref().unwrap_or(Path::new(FOUND)));
+    if shard.is_none() {
+        out.check(["report.json"])?;
+    }
 
     let stop = stop_on_signal();
     let log = shard.map(|shard| Log::open(campaign.clone(), shard, out, stop)).transpose()?;
@@ -89,7 +93,8 @@ fn play(
     let counted_ms = AtomicU64::new(processor_ms());
     for_each(jobs, next, |block| {
         let say = |what: &str| inform(&format!("seed {}: {what}", campaign.first_seed + block));
-        let mut played = campaign.play(Bench { software, say: &say }, block, out);
+        let played = interrupt::catch(|| campaign.play(Bench { software, say: &say }, block, out));
+        let Some(mut played) = played else { return };
         match &mut played {
             Ok(played) => {
                 let now_ms = processor_ms();
@@ -106,10 +111,7 @@ fn play(
         lock(&all).push(played);
     });
 
-    let all = lock(&all)
-        .drain(..)
-        .collect::<Result<Vec<Played>, _>>()
-        .with_context(|| out.display().to_string())?;
+    let all = lock(&all).drain(..).collect::<Result<Vec<Played>, _>>()?;
     match log {
         Some(log) => {
             log.finish(|blocks| Totals::of(blocks.iter().map(|block| &block.result)).to_string())
@@ -126,7 +128,7 @@ fn processor_ms() -> u64 {
 fn conclude(
     campaign: &RealCampaign,
     mut all: Vec<Played>,
-    out: &Path,
+    out: &OutputFolder,
     format: RunFormat,
 ) -> anyhow::Result<Exit> {
     all.sort_by_key(|played| played.seed);
@@ -136,13 +138,15 @@ fn conclude(
     let mut files = report.files();
     files.insert("report.json".to_owned(), &json);
     for (name, text) in files {
-        let path = out.join(name);
-        fs::create_dir_all(out)
-            .and_then(|()| fs::write(&path, text))
-            .with_context(|| path.display().to_string())?;
+        out.write(name, text)?;
     }
 
-    format.print("fuzz", exit_of(report.summary), &report.text(out), &json)
+    let mut exit = exit_of(report.summary);
+    if exit == Exit::AsExpected && interrupt::is_requested() {
+        inform(&format!("interrupted: only {} episodes were played", report.summary.episodes));
+        exit = Exit::Broken;
+    }
+    format.print("fuzz", exit, &report.text(out.path()), &json)
 }
 
 /// Kafka is the subject, so a known finding fails the campaign too.

@@ -2,10 +2,9 @@
 //! of the model.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
-use anyhow::{Context as _, ensure};
 use faultline_cli::pool::{self, Task};
+use faultline_cli::run::Loaded;
 use faultline_cli::tools::real::RealArgs;
 use faultline_cli::{
     Exit, RunArgs, RunFormat, SHIPPED, inform, print, stdout_look, stop_on_signal, to_json,
@@ -14,11 +13,12 @@ use faultline_judge::is_seen_on_kafka;
 use faultline_real::agreement::{Agreement, Figure};
 use faultline_real::comparison::{Bench, Comparison, Summary};
 use faultline_real::nodes::{Software, missing};
+use faultline_report::folder::OutputFolder;
 use faultline_report::{
     Detail, Divergence, JudgedRun, Language, Report, Verdict, human, result, wrap,
 };
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::Scenario;
+use faultline_scenario::{SavedScenario, Scenario};
 use faultline_trace::seconds;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
@@ -162,15 +162,16 @@ impl Compared<'_> {
 }
 
 pub fn run(args: &RunArgs) -> anyhow::Result<Exit> {
-    let Some(scenarios) = &faultline_cli::run::load(&args.paths, &args.choice, SHIPPED)? else {
+    let Some(Loaded { scenarios, .. }) =
+        &faultline_cli::run::load(&args.paths, &args.choice, SHIPPED)?
+    else {
         return Ok(Exit::Usage);
     };
     let tasks = faultline_cli::run::tasks(scenarios, &args.choice, 1)?;
     let software = software(&args.real)?;
-    let stop = stop_on_signal();
+    stop_on_signal();
 
     let done = faultline_runner::table::map(&pool::of(args.jobs), tasks.len(), |index| {
-        ensure!(!stop.load(Ordering::Relaxed), "interrupted");
         compare(args, &software, scenarios, tasks[index])
     });
     let done = done.into_iter().collect::<anyhow::Result<Vec<Compared<'_>>>>()?;
@@ -208,11 +209,12 @@ fn compare<'a>(
 ) -> anyhow::Result<Compared<'a>> {
     let scenario = &scenarios[task.scenario];
     let variant = task.variant;
-    let model = JudgedRun::of(
+    let mut model = JudgedRun::of(
         scenario,
         variant,
         &run_one(scenario, variant, task.seed, RunOptions::default()),
     );
+    model.saved = Some(SavedScenario::rendered(scenario).into());
 
     let is_long = scenarios.len() > 1 && model.recording.sim_ms > LONGEST_MS;
     let mut needs = missing(software, scenario, variant);
@@ -237,9 +239,8 @@ fn compare<'a>(
         let title = done.title();
         let bench = Bench { software, say: &|what| inform(&format!("{title}: {what}")) };
         let out = faultline_cli::folders::of_scenario(args.out.as_deref(), &scenario.name);
-        let directory = out.join(format!("kafka-{}", variant + 1));
-        let compared = bench.compare((scenario, variant), task.seed, &directory);
-        let (comparison, reports) = compared.with_context(|| directory.display().to_string())?;
+        let folder = OutputFolder::new(out).subfolder(format!("kafka-{}", variant + 1));
+        let (comparison, reports) = bench.compare((scenario, variant), task.seed, &folder)?;
         done.comparison = comparison;
         done.real = reports.into_iter().next();
     }

@@ -105,6 +105,13 @@ pub(crate) fn is_needed(key: &str) -> bool {
     is_among(JUDGED, key) || is_among("flush.* log.flush.interval.* eligible.leader.*", key)
 }
 
+/// Whether a line of YAML that could be parsed is certainly whole. A number or a word may have lost
+/// its last letters.
+fn ends_its_value(line: &str) -> bool {
+    !line.contains('#')
+        && ["}", "]", "\"", "'", ": true", ": false"].iter().any(|end| line.ends_with(end))
+}
+
 impl Draft {
     pub fn read_cluster(&mut self, path: &Path) -> Result<(), Error> {
         self.read_file(path, |draft, text, whole| {
@@ -112,7 +119,10 @@ impl Draft {
             let kind = draft.recognize(text)?;
             let last = whole.rsplit('\n').next().unwrap_or(whole).trim();
             // JSON shows its own end, and so does the last column of a listing.
-            if !last.is_empty() && !text.trim_start().starts_with('{') && !listing::is_whole(text) {
+            let shows_end = text.trim_start().starts_with('{')
+                || listing::is_whole(text)
+                || (kind == STRIMZI && ends_its_value(last));
+            if !last.is_empty() && !shows_end {
                 // A tool ends its last line, but a person often does not.
                 let is_edited = [COMPOSE, STRIMZI, PROPERTIES].contains(&kind);
                 draft.doubt_of_kind(

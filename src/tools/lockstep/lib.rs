@@ -152,6 +152,8 @@ pub struct Report {
     pub wake_at: Option<u64>,
     /// The first process has ended with this code. As in a shell, signal N gives 128 + N.
     pub exit_code: Option<i32>,
+    /// The thread with this name has kept computing, so the tracer has ended the program.
+    pub spinning_thread: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

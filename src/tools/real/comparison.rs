@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, io};
 
 use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Keep, Kept};
+use faultline_report::folder::OutputFolder;
 use faultline_report::page::Packing;
 use faultline_report::{Divergence, JudgedRun};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::Scenario;
+use faultline_scenario::{SavedScenario, Scenario};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
@@ -147,19 +148,20 @@ impl Summary {
 
 impl Bench<'_> {
     /// Compares a variant that Kafka can play, from `seed` on. Each real run has a folder in
-    /// `directory`, which is emptied first. It also returns their reports, the most telling first.
+    /// `folder`, from which earlier ones are deleted. It also returns their reports, the most
+    /// telling first.
     pub fn compare(
         &self,
         (scenario, variant): (&Scenario, usize),
         seed: u64,
-        directory: &Path,
+        folder: &OutputFolder,
     ) -> io::Result<(Comparison, Vec<JudgedRun>)> {
-        let _ = fs::remove_dir_all(directory);
+        folder.clear()?;
 
         let first = run_one(scenario, variant, seed, RunOptions::default());
         let mut runs = Vec::new();
         let play = |ordinary: &RunOutcome| {
-            let (report, played) = self.play((scenario, variant), directory, ordinary.seed)?;
+            let (report, played) = self.play((scenario, variant), folder, ordinary.seed)?;
             let measured = match (played.failure(), played.outcome.timeline.began_at()) {
                 (None, Some(_)) => Ok(Measured::of(scenario, variant, &played.outcome)),
                 _ => Err(report.conclusion.problems.join(". ")),
@@ -180,7 +182,7 @@ impl Bench<'_> {
             let divergence = comparison.divergences.iter().find(|first| first.seed == report.seed);
             if let Some(divergence) = divergence {
                 report.recording.divergence = Some(divergence.clone());
-                save(&mut report, &played, directory)?;
+                save(&mut report, &played, folder)?;
             }
             reports.push(report);
         }
@@ -195,7 +197,7 @@ impl Bench<'_> {
             reports.swap(0, run);
         }
 
-        comparison.files = Some(directory.to_owned());
+        comparison.files = Some(folder.path().to_owned());
         Ok((comparison, reports))
     }
 
@@ -203,9 +205,11 @@ impl Bench<'_> {
     pub(crate) fn play(
         &self,
         (scenario, variant): (&Scenario, usize),
-        directory: &Path,
+        folder: &OutputFolder,
         seed: u64,
     ) -> io::Result<(JudgedRun, Played)> {
+        files::check(&folder_of_run(folder, seed), KEEP)?;
+
         (self.say)(&format!("seed {seed} on {}", self.software.name()));
         let played = play(
             self.software,
@@ -216,19 +220,27 @@ impl Bench<'_> {
 
         let outcome = &played.outcome;
         let mut report = JudgedRun::on_kafka(scenario, variant, outcome, self.software.name());
+        report.saved = Some(SavedScenario::rendered(scenario).into());
         report.recording.jvm = Some(self.software.kafka.jvm.clone());
-        save(&mut report, &played, directory)?;
+        save(&mut report, &played, folder)?;
         Ok((report, played))
     }
 }
 
-/// Writes the files of a real run into its own folder in `directory`.
-fn save(report: &mut JudgedRun, played: &Played, directory: &Path) -> io::Result<()> {
-    let directory = directory.join(format!("seed-{}", report.seed));
-    let kept = Kept::of(report, &played.outcome, Keep { trace: true, history: true })?;
+/// A real run takes long, so all that it leaves is saved.
+const KEEP: Keep = Keep { trace: true, history: true };
+
+fn folder_of_run(folder: &OutputFolder, seed: u64) -> OutputFolder {
+    folder.subfolder(format!("seed-{seed}"))
+}
+
+/// Writes the files of a real run into its own folder below `folder`.
+fn save(report: &mut JudgedRun, played: &Played, folder: &OutputFolder) -> io::Result<()> {
+    let folder = folder_of_run(folder, report.seed);
+    let kept = Kept::of(report, &played.outcome, KEEP)?;
     let reports = std::slice::from_mut(report);
-    files::write(&directory, reports, vec![(0, kept)], files::UNLISTED, Packing::Standalone)?;
-    played.write_logs(&directory)
+    files::write(&folder, reports, vec![(0, kept)], files::UNLISTED, Packing::Standalone)?;
+    played.write_logs(&folder)
 }
 
 /// All that is compared of one run.

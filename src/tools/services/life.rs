@@ -127,6 +127,15 @@ impl<'a> Life<'a> {
                 .run(&turn)
                 .map_err(|why| format!("cannot be simulated: {why}. {WAY_OUT}"))?;
 
+            if let Some(thread) = report.spinning_thread {
+                self.note(CommandEvent::Spun);
+                return Err(format!(
+                    "spins: `{thread}` has computed for 10 s without waiting or reading the clock. \
+                     If it waits for another thread in that way, it cannot be simulated, because \
+                     threads change only at system calls. {WAY_OUT}"
+                ));
+            }
+
             for output in report.outputs {
                 self.perform(output, net).map_err(with_help)?;
             }

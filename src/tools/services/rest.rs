@@ -142,8 +142,8 @@ impl Progress {
         state.cluster.partitions_of(topic).iter().all(is_read)
     }
 
-    /// The time at which a service that has ended runs again. There is none if it has processed or
-    /// committed all records, or if two more runs did not get any further.
+    /// The time at which a periodic job that has ended runs again. There is none if it has
+    /// processed or committed all records, or if two more runs did not get any further.
     fn next_run(&self, service: &Service<'_>, state: &RunState) -> Option<Time> {
         // By this time the group has forgotten the members of all earlier runs.
         const QUIET: Duration = Duration::from_secs(120);
@@ -151,7 +151,7 @@ impl Progress {
         let is_at_end = |offsets| Progress::is_at_end(offsets, service.topic, state);
         let shows_progress = service.command.processed.is_some() || !self.committed.is_empty();
         let has_work = shows_progress && !is_at_end(&self.processed) && !is_at_end(&self.committed);
-        if !has_work || self.runs_in_vain >= 2 {
+        if service.command.keeps_running || !has_work || self.runs_in_vain >= 2 {
             return None;
         }
 
@@ -197,8 +197,8 @@ impl Commands {
     }
 
     /// Stops each service when it is done. Those that read nothing end first, so that the others
-    /// can reach the end of their topics. A service that has ended with work left runs again, as a
-    /// periodic job would.
+    /// can reach the end of their topics. A periodic job that has ended with work left runs
+    /// again.
     pub(super) async fn await_rest(&self, cluster: &Cluster, variant: &Variant) {
         const SETTLING_MAX: Duration = Duration::from_secs(600);
 

@@ -322,3 +322,15 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
         );
     }
 }
+
+#[test]
+fn a_strimzi_file_that_shows_its_end_needs_no_final_line_break() {
+    let directory = tempfile::tempdir().unwrap();
+    let whole = include_str!("../../fixtures/assess/no-final-newline.yaml");
+    std::fs::write(directory.path().join("kafka.yaml"), whole).unwrap();
+    std::fs::write(directory.path().join("producer.properties"), "acks=all\n").unwrap();
+
+    let line = "kafka.yaml --producer producer.properties --require new-topic+survives+any+broker";
+    let answer = Answer::of(directory.path(), line);
+    assert_eq!(answer.code, 0, "{}", answer.text);
+}

@@ -211,30 +211,31 @@ pub fn shrink(scenario: &Scenario, failure: Failure, oracle: Oracle<'_>, budget:
     Search::new(&run_only, scenario.clone(), failure, oracle, budget).shrink()
 }
 
-/// Like [`shrink`], but changes only the faults. The cluster, the topics and the clients stay.
-pub(crate) fn shrink_faults(
-    scenario: &Scenario,
-    failure: Failure,
-    oracle: Oracle<'_>,
-    budget: Budget,
-) -> Shrunk {
-    Search {
-        scope: Scope::Faults,
-        ..Search::new(&run_only, scenario.clone(), failure, oracle, budget)
-    }
-    .shrink()
+/// What a campaign keeps of a failing scenario, in addition to its failure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Keep {
+    Nothing,
+    /// The cluster, the topics and the clients, so that only the faults change.
+    Setup,
+    /// That its [defects do the harm](defects_do_the_harm).
+    Harm,
 }
 
-/// Like [`shrink`], for a run whose [defects do the harm](defects_do_the_harm). They also do it in
-/// the result.
-pub(crate) fn shrink_harm(
+/// Like [`shrink`], for a campaign. `on_smaller` gets each scenario that is the best so far.
+pub(crate) fn shrink_keeping(
+    keep: Keep,
     scenario: &Scenario,
     failure: Failure,
     oracle: Oracle<'_>,
-    budget: Budget,
+    on_smaller: &dyn Fn(&Scenario),
 ) -> Shrunk {
-    Search { keeps_harm: true, ..Search::new(&run_only, scenario.clone(), failure, oracle, budget) }
-        .shrink()
+    let search = Search {
+        scope: if keep == Keep::Setup { Scope::Faults } else { Scope::Everything },
+        keeps_harm: keep == Keep::Harm,
+        on_smaller,
+        ..Search::new(&run_only, scenario.clone(), failure, oracle, Budget::default())
+    };
+    search.shrink()
 }
 
 fn run_only(scenario: &Scenario, seed: u64) -> RunOutcome {
@@ -325,6 +326,7 @@ struct Search<'a> {
     fired: Vec<FiredFault>,
     run: Runner<'a>,
     oracle: Oracle<'a>,
+    on_smaller: &'a dyn Fn(&Scenario),
     tried: BTreeSet<String>,
     runs: u64,
     /// The number of accepted candidates.
@@ -392,6 +394,7 @@ impl<'a> Search<'a> {
             keeps_harm: false,
             fired: Vec::new(),
             oracle,
+            on_smaller: &|_| (),
             tried: BTreeSet::new(),
             runs: 0,
             taken: 0,
@@ -538,6 +541,7 @@ impl<'a> Search<'a> {
         self.failure = failure;
         self.fired = outcome.faults;
         self.taken += 1;
+        (self.on_smaller)(&self.best);
     }
 
     fn reproduce(&mut self, candidate: &Scenario, seed: u64) -> Option<(Failure, RunOutcome)> {

@@ -5,10 +5,9 @@
 
 use std::cell::RefCell;
 use std::convert::Infallible;
+use std::io;
 use std::ops::Range;
-use std::path::Path;
 use std::rc::Rc;
-use std::{fs, io};
 
 use plotters::prelude::{Color, DrawingBackend, IntoFont, RGBAColor, RGBColor, SVGBackend};
 use plotters::style::text_anchor::{HPos, Pos, VPos};
@@ -17,6 +16,7 @@ use plotters_backend::{BackendColor, BackendStyle, BackendTextStyle, DrawingErro
 use super::PAPER;
 use super::letters::width;
 use crate::Language;
+use crate::folder::OutputFolder;
 
 /// The width of most charts, in pixels.
 pub(super) const WIDTH: i32 = 1000;
@@ -57,9 +57,10 @@ pub(super) struct Text {
 }
 
 impl Picture {
-    /// Writes `NAME.svg` into `directory`.
-    pub fn save(&self, directory: &Path, name: &str) -> io::Result<()> {
-        fs::write(directory.join(format!("{name}.svg")), self.svg())
+    /// Writes `NAME.svg`.
+    pub fn save(&self, folder: &OutputFolder, name: &str) -> io::Result<()> {
+        folder.write(format!("{name}.svg"), self.svg())?;
+        Ok(())
     }
 
     /// The chart as an element of a page. `page.css` shows the caption only on a narrow screen.

@@ -250,6 +250,9 @@ impl Recorder {
                 watcher(at, machine, observation.clone());
             }
 
+            // Servers keep reporting even while they are idle, so this ends any run promptly.
+            crate::interrupt::unwind_if_requested();
+
             let mut state = recorder.state();
             if let Some(listener) = &state.on_observation {
                 listener(at);

@@ -39,13 +39,15 @@ pub use self::thread::thread_cpu_time;
 pub use self::workload::scheduled_length;
 use crate::cluster::Cluster;
 use crate::environment::sim_config;
+use crate::interrupt;
 use crate::recorder::Recorder;
 
 static RUNS_STARTED: AtomicU64 = AtomicU64::new(0);
 
 /// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics,
-/// because a panic inside the run becomes the run's outcome.
+/// because a panic inside the run becomes the run's outcome. After an [`interrupt`], it unwinds.
 pub fn run_one(scenario: &Scenario, variant: usize, seed: u64, options: RunOptions) -> RunOutcome {
+    interrupt::unwind_if_requested();
     RUNS_STARTED.fetch_add(1, Ordering::Relaxed);
 
     let own = scenario.variants[variant].clone();
@@ -58,6 +60,7 @@ pub fn run_one(scenario: &Scenario, variant: usize, seed: u64, options: RunOptio
     let finished = thread::record(seed, state, move |recorder| {
         simulate(own, duration, seed, options, recorder)
     });
+    interrupt::unwind_if_requested();
 
     let mut outcome = state::into_outcome(finished, &scenario.variants[variant], seed);
     if !skips_results {

@@ -304,6 +304,10 @@ keys! {
     /// as without faults
     "check" for Commands: Text, Means("none"), like "sort billed.txt"
         => |client| client.workload.command()?.check;
+    /// it is a service, which nothing starts again if it ends with 0. Otherwise it is a periodic
+    /// job, which runs again if it has left work
+    "keeps-running" for Commands: Bool, Is("false"), like true
+        => |client| client.workload.command()?.keeps_running;
     /// users and their passwords, which the brokers check if it logs in with SASL
     "logins" for Commands: Custom(|| json!({"type": "object"})), Means("any user")
         => |client| client.workload.command()?.logins;

@@ -222,9 +222,13 @@ impl FailureReport {
     }
 
     /// Shrinks the scenario of a failure. The caller writes the file.
-    pub fn shrunk(found: &Found, campaign: &Campaign) -> (FailureReport, found::File) {
+    pub fn shrunk(
+        found: &Found,
+        campaign: &Campaign,
+        on_smaller: &dyn Fn(&Scenario),
+    ) -> (FailureReport, found::File) {
         let case = campaign.harmful_case(found).unwrap_or_else(|| found.clone());
-        let shrunk = campaign.shrink(&case);
+        let shrunk = campaign.shrink(&case, on_smaller);
         let report = FailureReport {
             broken_after: Some(shrunk.failure.broken.clone()),
             faults_before: shrunk.faults_before,
@@ -251,6 +255,10 @@ impl FailureReport {
                 wrap(text, &format!("{rule}: {detail}"), "", look);
             }
             let _ = writeln!(text, "{} {}", look.bold("Reproduce:"), self.command);
+            if let Some(file) = &self.scenario {
+                let _ =
+                    writeln!(text, "{} faultline run {}", look.bold("Saved:"), page::quote(file));
+            }
             return;
         };
 

@@ -24,6 +24,48 @@ impl Mode {
         self.into()
     }
 
+    /// Whether it is a mistake in an application's code or in the settings of its clients.
+    pub fn is_of_application(self) -> bool {
+        use Mode::*;
+        let of_producers = [
+            ExitWithoutFlush,
+            SendErrorIgnored,
+            FireAndForget,
+            AcknowledgedBeforeReplication,
+            RetryWithoutIdempotence,
+            ApplicationSentAgain,
+            RetryOvertaken,
+            ProducerGaveUp,
+            ExitWithinTransaction,
+            WorkOutlastsTransaction,
+        ];
+        let of_consumers = [
+            CommitBeforeProcessing,
+            StartedAtLatest,
+            CommitOverwritten,
+            HandlerGaveUp,
+            ResetJumped,
+            AbortedRecordsRead,
+            EvictedWhileProcessing,
+            ProcessedNotCommitted,
+            RebalanceBeforeCommit,
+            ShareStartedAtLatest,
+            AcceptedBeforeProcessing,
+            RecordRejected,
+            ProcessedNotAcknowledged,
+        ];
+        let of_results = [
+            DeliveredAgain,
+            CommittedWithoutWork,
+            HarmfulShutdown,
+            JoinedDuringWork,
+            CommittedAfterFailedCall,
+            OldOwnerNotFenced,
+            ConcurrentInstances,
+        ];
+        of_producers.contains(&self) || of_consumers.contains(&self) || of_results.contains(&self)
+    }
+
     /// Whether its events also occur in most correct runs of a program, so that only a trial can
     /// blame it.
     pub fn needs_trial(self) -> bool {

@@ -22,6 +22,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
+use super::conduct::{self, Life};
 use super::evidence::sent_batches;
 use super::file::{INPUT, INPUT_START};
 use super::incidents::{File, Incident, NO_FAULT, SHORT_PAUSE};
@@ -55,6 +56,10 @@ pub(super) struct Baseline {
     pub outputs: Vec<Output>,
     /// A batch job ends if it has no input. So it starts at this time, when the input is written.
     pub job_start: Option<Duration>,
+    /// It reads an input, and does not end before it is told to.
+    pub keeps_running: bool,
+    /// It fetches every record of that input.
+    pub reads_all_input: bool,
     /// The records were still coming at the end of a long run.
     pub is_endless: bool,
     pub has_group: bool,
@@ -182,7 +187,10 @@ impl Baseline {
         if self.input.is_some() && !self.is_endless {
             let input = outcome.timeline.final_records(&outcome.history, self.main_topic());
             self.unfinished = outcome.timeline.program(&[name]).unfinished(&input);
+            self.reads_all_input = conduct::unread(outcome, &[name], &input) == 0;
         }
+        let has_ended = conduct::lives(outcome, &[name]).iter().any(Life::has_given_up);
+        self.keeps_running = self.input.is_some() && self.job_start.is_none() && !has_ended;
 
         let commands =
             scenario.variants[0].workloads.iter().filter(|workload| workload.command().is_some());

@@ -1,11 +1,10 @@
 //! Writes an incident of `faultline test` as a scenario file. Strings and lists in JSON are also
 //! TOML.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use faultline_report::folder::OutputFolder;
 use faultline_scenario::{Scenario, parse_duration};
 use itertools::Itertools as _;
 use serde_json::json;
@@ -78,10 +77,7 @@ impl Incident {
 
 /// Writes the scenario file with this name, and returns its path.
 pub(super) fn save(args: &TestArgs, name: &str, text: &str) -> anyhow::Result<PathBuf> {
-    let file = args.out.join(format!("{name}.toml"));
-    let written = fs::create_dir_all(&args.out).and_then(|()| fs::write(&file, text));
-    written.with_context(|| format!("cannot write {}", file.display()))?;
-    Ok(file)
+    Ok(OutputFolder::new(&args.out).write(format!("{name}.toml"), text)?)
 }
 
 fn cluster(
@@ -132,6 +128,9 @@ fn instance(args: &TestArgs, baseline: &Baseline, name: &str, start: Duration) -
         if baseline.input.is_some() {
             text += &key("processed", &args.processed);
         }
+    }
+    if baseline.keeps_running {
+        text += "keeps-running = true\n";
     }
     text + &format!("start = '{}s'\n", start.as_secs())
 }

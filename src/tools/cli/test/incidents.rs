@@ -47,7 +47,7 @@ const FILES: &[File] = files!(
     "program-is-redeployed" "sigterm-in-a-batch" "sigterm-between-commits"
     "program-pauses" "program-is-cut-off"
     "two-instances" "second-instance" "instance-stalls" "instance-stalls-after-a-call"
-    "aborted-input" "leader-crashes" "leader-loses-power"
+    "leader-crashes" "leader-loses-power"
     "followers-are-behind" "writes-are-rejected" "writes-are-rejected-for-long"
     "acknowledgement-is-lost" "one-send-fails" "a-later-send-fails"
     "crash-during-a-send" "crash-while-sends-fail"
@@ -55,7 +55,7 @@ const FILES: &[File] = files!(
     "companion-returns-errors-for-a-batch" "calls-fail-for-a-batch"
     "calls-fail" "calls-fail-for-long" "crash-while-calls-fail" "companion-response-is-lost"
     "crash-during-a-call" "one-call-hangs" "crash-after-a-call"
-    "commit-ahead-of-work" "and-one-send-fails" "short-pause"
+    "commit-ahead-of-work" "aborted-input" "and-one-send-fails" "short-pause"
 );
 
 /// The value of each placeholder.

@@ -2,11 +2,13 @@
 //!
 //! `baseline` watches the program without faults, and `aims` turns that into the values for the
 //! files of `incidents`. `file` completes each to a scenario, and `series` runs them in order.
-//! `run` judges a run, `evidence` says whether its incident happened, and `table` prints its row.
-//! `search` draws further scenarios, and `summary` prints the verdict.
+//! `run` judges a run, `conduct` lists what the program did in it, `evidence` says whether its
+//! incident happened, and `table` prints its row. `search` draws further scenarios, and `summary`
+//! prints the verdict.
 
 mod aims;
 mod baseline;
+mod conduct;
 mod evidence;
 pub mod feed;
 mod file;
@@ -24,6 +26,7 @@ use anyhow::{bail, ensure};
 use faultline_cli::tools::test::TestArgs;
 use faultline_cli::{Exit, inform};
 use faultline_experiment::investigate_programs;
+use faultline_report::folder::OutputFolder;
 use faultline_report::{Figure, JudgedRun, Verdict, View, count};
 use faultline_scenario::name_of_command;
 use itertools::Itertools as _;
@@ -48,6 +51,8 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     // A mistake in the options must not wait for the first runs.
     check_names(args)?;
     feed::command(args, "")?;
+    let names = File::public().map(|file| file.name).chain([SEARCH, search::UNFINISHED]);
+    OutputFolder::new(&args.out).check(names.map(|name| format!("{name}.toml")))?;
 
     inform(&format!("Running {} without faults.", machine_name(args)));
     let (baseline, calm) = Baseline::of(args)?;
@@ -67,6 +72,8 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
         search = Some(searched);
     }
 
+    series.finish()?;
+
     let Series { mut runs, omitted, not_run, .. } = series;
     let explained = explain(&baseline, &mut runs);
     let summary = Summary {
@@ -82,11 +89,19 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     summary.print()?;
 
     let failed = runs.iter().filter(|run| run.status == Status::Failed);
-    if let Some(exit) = failed.map(|run| Exit::of_verdict(run.report.conclusion.verdict)).max() {
+    if let Some(exit) = failed.map(exit_of).max() {
         return Ok(exit);
     }
     summary.check_evidence()?;
     Ok(Exit::AsExpected)
+}
+
+/// A program that spins keeps its run from finishing, but that is its own failure.
+fn exit_of(failed: &Run) -> Exit {
+    if failed.stop.is_some() {
+        return Exit::Unexpected;
+    }
+    Exit::of_verdict(failed.report.conclusion.verdict)
 }
 
 fn check_names(args: &TestArgs) -> anyhow::Result<()> {
@@ -148,9 +163,6 @@ fn explain(baseline: &Baseline, runs: &mut [Run]) -> Option<usize> {
     let explained = failed.min_by_key(|index| Reverse(Rank::of(&runs[*index].report)))?;
 
     let Run { scenario, report, .. } = &mut runs[explained];
-    // Waits are left out, because they never fail an incident, and some incidents pause the input
-    // on purpose.
-    report.modes.retain(|mode| !mode.harm.is_time());
     investigate_programs(scenario, 0, &baseline.reference, report);
     Some(explained)
 }

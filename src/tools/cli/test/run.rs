@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use faultline_judge::RunOutcome;
-use faultline_report::{Figure, JudgedRun, Verdict};
+use faultline_report::{Figure, JudgedRun, Mode, Text, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, is_private_topic};
+use faultline_scenario::{SavedScenario, Scenario, is_private_topic};
 use faultline_trace::CommandEvent;
+use faultline_trace::outcome::End;
 
 use super::baseline::Baseline;
+use super::conduct::{self, Life, Stop};
 use super::evidence::why_missed;
 use super::incidents::Incident;
 use super::traffic::Traffic;
@@ -31,6 +33,9 @@ pub(super) struct Run {
     pub scenario: Scenario,
     pub report: JudgedRun,
     pub status: Status,
+    /// How the program has stopped working, which fails the run whatever its result is.
+    pub stop: Option<Stop>,
+    pub lives: Vec<Life>,
     /// At least one of its faults has taken effect.
     pub is_disturbed: bool,
     /// The time of a commit that was ahead of the work.
@@ -63,29 +68,20 @@ impl Baseline {
 
     /// Runs and judges one seed. A failure that may only be lateness is run again with more time.
     pub fn run(&self, incident: &Incident, scenario: &Scenario, seed: u64) -> Run {
-        let outcome = self.outcome(scenario, seed);
-        let mut report = JudgedRun::of(scenario, 0, &outcome);
-        let mut status = status_of(incident, scenario, &report, &outcome);
-        if status == Status::Failed && self.may_be_late(&report) {
-            let longer = Scenario {
-                duration: scenario.duration.map(|duration| duration + PATIENCE),
-                ..scenario.clone()
-            };
-            let outcome = self.outcome(&longer, seed);
-            let later = JudgedRun::of(&longer, 0, &outcome);
-            match status_of(incident, &longer, &later, &outcome) {
+        let mut judged = self.judge(incident, scenario, seed);
+        if judged.status == Status::Failed && self.may_be_late(&judged) {
+            let duration = scenario.duration.map(|duration| duration + PATIENCE);
+            let later = self.judge(incident, &Scenario { duration, ..scenario.clone() }, seed);
+            match later.status {
+                // The longer run may show that the program ends, and not only that it pauses.
+                Status::Failed if matches!(later.stop, Some(Stop::Ended { .. })) => judged = later,
                 Status::Failed => {}
-                Status::Passed | Status::Late => {
-                    report = later;
-                    status = Status::Late;
-                }
-                missed @ Status::NotTried(_) => {
-                    report = later;
-                    status = missed;
-                }
+                Status::Passed | Status::Late => judged = Judged { status: Status::Late, ..later },
+                Status::NotTried(_) => judged = later,
             }
         }
 
+        let Judged { outcome, mut report, status, stop } = judged;
         let service = &scenario.variants[0].services()[0];
         let traffic = Traffic::of(service, &outcome);
         let is_disturbed = outcome.faults.iter().any(|fault| !traffic.is_missed_by(fault));
@@ -115,6 +111,8 @@ impl Baseline {
             scenario: scenario.clone(),
             report,
             status,
+            stop,
+            lives: conduct::lives(&outcome, machines),
             is_disturbed,
             ahead: program().commit_ahead_of_work().map(|at| at.since(outcome.started_at)),
             has_exited,
@@ -122,24 +120,81 @@ impl Baseline {
         }
     }
 
-    /// Whether more time could end the failure. It cannot undo a repetition or a loss in Kafka, and
-    /// an endless source would only write more.
-    fn may_be_late(&self, report: &JudgedRun) -> bool {
+    fn judge(&self, incident: &Incident, scenario: &Scenario, seed: u64) -> Judged {
+        let outcome = self.outcome(scenario, seed);
+        let mut report = JudgedRun::of(scenario, 0, &outcome);
+        report.saved = Some(SavedScenario::rendered(scenario).into());
+        drop_advice_on_faults(&mut report);
+
+        let stop = self.stop_of(scenario, &outcome);
+        if let Some(stop) = stop {
+            report.conclusion.verdict = Verdict::Unexpected;
+            report.conclusion.problems.insert(0, Text::verbatim(stop.to_string()));
+        }
+
+        let status = match stop {
+            Some(_) => Status::Failed,
+            None => status_of(incident, scenario, &report, &outcome),
+        };
+        Judged { outcome, report, status, stop }
+    }
+
+    /// How the program has stopped working, unless it does the same without faults.
+    pub fn stop_of(&self, scenario: &Scenario, outcome: &RunOutcome) -> Option<Stop> {
+        let machines = &scenario.variants[0].services()[0].machines;
+        if let Some(spin) = conduct::spin(&conduct::lives(outcome, machines)) {
+            return Some(spin);
+        }
+        if !self.keeps_running || outcome.end != End::Complete {
+            return None;
+        }
+
+        let input = outcome.timeline.final_records(&outcome.history, self.main_topic());
+        if let Some(end) = conduct::early_end(outcome, machines, &input) {
+            return Some(end);
+        }
+
+        let records = conduct::unread(outcome, machines, &input);
+        if self.reads_all_input && records > 0 { Some(Stop::Unread { records }) } else { None }
+    }
+
+    /// Whether more time could end the failure. It cannot undo an end, a repetition or a loss in
+    /// Kafka, and an endless source would only write more.
+    fn may_be_late(&self, judged: &Judged) -> bool {
         use Figure::{Distinct, Read, Skipped, Unprocessed, WrongResults};
-        let mut failed = report
-            .conclusion
-            .expectations
-            .iter()
-            .filter(|expectation| expectation.has_failed())
-            .peekable();
-        !self.is_endless
-            && failed.peek().is_some()
-            && failed.all(|expectation| {
-                matches!(
-                    expectation.figure,
-                    Some(WrongResults | Distinct | Read | Skipped | Unprocessed)
-                )
-            })
+        if self.is_endless || matches!(judged.stop, Some(Stop::Ended { .. } | Stop::Spun { .. })) {
+            return false;
+        }
+
+        let expectations = &judged.report.conclusion.expectations;
+        let failed = Vec::from_iter(expectations.iter().filter(|expected| expected.has_failed()));
+        let is_only_incomplete = failed.iter().all(|expected| {
+            matches!(expected.figure, Some(WrongResults | Distinct | Read | Skipped | Unprocessed))
+        });
+        is_only_incomplete && (judged.stop.is_some() || !failed.is_empty())
+    }
+}
+
+/// One simulation of an incident, and its verdict.
+struct Judged {
+    outcome: RunOutcome,
+    report: JudgedRun,
+    status: Status,
+    stop: Option<Stop>,
+}
+
+/// Keeps only the failure modes that the program can prevent. The others describe the fault that
+/// the test has injected, and their advice would be to remove that.
+fn drop_advice_on_faults(report: &mut JudgedRun) {
+    let is_kept =
+        |mode: Mode| mode.is_of_application() || mode == Mode::Bug || mode.defect().is_some();
+
+    // Waits never fail an incident, and some incidents pause the input on purpose.
+    report.modes.retain(|found| !found.harm.is_time() && found.mode.is_none_or(is_kept));
+
+    let of_programs = report.applications.iter_mut().filter_map(|program| program.told.as_mut());
+    for story in report.stories.iter_mut().chain(of_programs) {
+        story.mode = story.mode.filter(|mode| is_kept(*mode));
     }
 }
 

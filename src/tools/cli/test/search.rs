@@ -140,7 +140,9 @@ fn shrink_and_save(args: &TestArgs, baseline: &Baseline, found: Run) -> anyhow::
     let failure =
         |report: &JudgedRun| if has_failed(report) { shrink::failure_of(report) } else { None };
     let oracle = |scenario: &Scenario, outcome: &_| failure(&JudgedRun::of(scenario, 0, outcome));
-    let smaller = failure(&found.report).map(|failure| {
+    // No expectation of the scenario states a stop, so the shrinker could not tell it from a pass.
+    let shrinkable = if found.stop.is_some() { None } else { failure(&found.report) };
+    let smaller = shrinkable.map(|failure| {
         let (scenario, _) = shrink::fewest_faults(&run, found.scenario.clone(), failure, &oracle);
         baseline.run(&found.incident, &scenario, scenario.seed)
     });

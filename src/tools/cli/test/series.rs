@@ -3,13 +3,9 @@
 //! Runs are parallel, but their results count in that order. So the number of jobs changes neither
 //! the table nor the failure at which the test stops.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, mpsc};
-
 use anyhow::bail;
 use faultline_report::Figure;
-use faultline_runner::pool::{cores, for_each, lock};
+use faultline_runner::pool::{cores, in_order};
 use faultline_scenario::Scenario;
 use itertools::Itertools as _;
 
@@ -29,6 +25,8 @@ pub(super) struct Series<'a> {
     pub omitted: Vec<Omitted>,
     /// The incidents that have no result, because the test stopped at a failure.
     pub not_run: Vec<String>,
+    /// The incidents that wait for [`Series::finish`].
+    last: Vec<Incident>,
 }
 
 /// An incident that was not run because of the result of a similar one.
@@ -43,6 +41,8 @@ impl<'a> Series<'a> {
         let selected = select(args, &Incident::all(&aims))?;
         let table =
             Table::begin(args.format, selected.iter().map(|incident| incident.name.as_str()))?;
+        let (last, selected): (Vec<_>, Vec<_>) =
+            selected.into_iter().partition(|incident| incident.aborted_input.is_some());
         let mut series = Series {
             args,
             baseline,
@@ -50,6 +50,7 @@ impl<'a> Series<'a> {
             runs: Vec::new(),
             omitted: Vec::new(),
             not_run: Vec::new(),
+            last,
         };
 
         let (long_outages, others) =
@@ -66,6 +67,13 @@ impl<'a> Series<'a> {
         series.run_all(added)?;
 
         Ok(series)
+    }
+
+    /// Runs the incident with aborted input. Most clients fail it with their default isolation
+    /// level, which matters only if the input has transactions. So it must not hide other results.
+    pub fn finish(&mut self) -> anyhow::Result<()> {
+        let last = std::mem::take(&mut self.last);
+        self.run_all(last)
     }
 
     pub fn has_failed(&self) -> bool {
@@ -257,47 +265,4 @@ fn is_prerequisite(args: &TestArgs, incident: &Incident, all: &[Incident]) -> bo
 /// Whether `name` is that of an incident which adds a fault to `parent`.
 fn is_derived_from(name: &str, parent: &Incident) -> bool {
     name.starts_with(&format!("{}-and-", parent.name))
-}
-
-/// Does the tasks on several threads. `take` gets each result as soon as it has had all earlier
-/// ones, up to the first that `is_last`. No task starts once such a result is known.
-fn in_order<T: Send, R: Send>(
-    tasks: Vec<T>,
-    jobs: usize,
-    work: impl Fn(T) -> R + Sync,
-    is_last: impl Fn(&R) -> bool + Sync,
-    mut take: impl FnMut(R) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    let waiting = Mutex::new(tasks.into_iter().enumerate());
-    let is_over = AtomicBool::new(false);
-    let next = || if is_over.load(Ordering::Relaxed) { None } else { lock(&waiting).next() };
-
-    std::thread::scope(|scope| {
-        let (sender, receiver) = mpsc::channel();
-        scope.spawn(|| {
-            for_each(jobs, next, |(index, task)| {
-                let result = work(task);
-                let is_end = is_last(&result);
-                let sent = sender.send((index, result));
-                if is_end || sent.is_err() {
-                    is_over.store(true, Ordering::Relaxed);
-                }
-            });
-            drop(sender);
-        });
-
-        let mut ready = BTreeMap::new();
-        let mut next_index = 0;
-        for (index, result) in receiver {
-            ready.insert(index, result);
-            while let Some(result) = ready.remove(&next_index) {
-                if is_last(&result) {
-                    return take(result);
-                }
-                take(result)?;
-                next_index += 1;
-            }
-        }
-        Ok(())
-    })
 }

@@ -2,17 +2,22 @@
 
 use anyhow::{bail, ensure};
 use faultline_cli::{RunFormat, inform, print, stdout_look};
-use faultline_report::{JudgedRun, Report, count, junit_report, wrap, write_failure};
+use faultline_report::page::quote;
+use faultline_report::{
+    JudgedRun, Look, Report, Verdict, count, junit_report, wrap, write_answer, write_applications,
+};
 use faultline_services::QUICK_JVM;
 use itertools::Itertools as _;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde_json::json;
 
 use super::baseline::{Baseline, Companion};
+use super::conduct;
 use super::incidents::{COMMIT_AHEAD, Incident, SEARCH};
 use super::run::{PATIENCE, Run, Status, by_incident};
 use super::search::{Search, UNFINISHED};
 use super::series::Omitted;
+use super::table::damage_of;
 use super::{TestArgs, machine_name};
 use crate::processor_seconds;
 
@@ -53,6 +58,35 @@ pub(super) fn describe_baseline(args: &TestArgs, baseline: &Baseline) -> String 
         );
     }
     text
+}
+
+/// Writes what went wrong, the program's mistake if one is known, and what the program did.
+fn write_failure(text: &mut String, name: &str, run: &Run, look: Look) {
+    let Run { incident, report, .. } = run;
+    let opening = format!("{name} fails the incident {}. {}", incident.name, incident.summary);
+    wrap(text, &opening, "", look);
+
+    let story = report.first_story();
+    if run.stop.is_none() && story.is_some_and(|story| story.mode.is_some()) {
+        write_answer(text, std::slice::from_ref(report), look);
+    } else if report.conclusion.verdict >= Verdict::Unfinished {
+        wrap(text, &report.conclusion.problems.iter().join(". "), "", look);
+        text.push('\n');
+    } else {
+        wrap(text, &format!("Seed {}: {}.", report.seed, damage_of(run)), "", look);
+        text.push('\n');
+    }
+
+    conduct::write(text, &run.lives, look);
+    text.push('\n');
+
+    for result in report.results().filter(|result| result.is_wrong()) {
+        wrap(text, &result.sentence(), "", look);
+        text.extend(result.lines().iter().map(|line| format!("    {line}\n")));
+        text.push('\n');
+    }
+    write_applications(text, report, story, look);
+    *text += &format!("faultline run {} --seed {}\n\n", quote(&report.file), report.seed);
 }
 
 impl Summary<'_> {
@@ -206,14 +240,8 @@ impl Summary<'_> {
         let name = machine_name(self.args);
         let mut text = "\n".to_owned();
 
-        if let Some(Run { incident, report, .. }) = self.explained.map(|at| &self.runs[at]) {
-            wrap(
-                &mut text,
-                &format!("{name} fails the incident {}. {}", incident.name, incident.summary),
-                "",
-                look,
-            );
-            write_failure(&mut text, report, look);
+        if let Some(run) = self.explained.map(|at| &self.runs[at]) {
+            write_failure(&mut text, &name, run, look);
         }
         for result in self
             .calm

@@ -5,9 +5,10 @@ use std::io;
 use faultline_cli::{RunFormat, inform, print};
 use faultline_judge::Damage;
 use faultline_judge::check::Anomaly;
-use faultline_report::{Figure, JudgedRun, ResultReport, Verdict, count};
+use faultline_report::{Figure, ResultReport, Verdict, count};
 use itertools::Itertools as _;
 
+use super::conduct::{self, Stop};
 use super::run::{Run, Status};
 
 /// A row quotes at most this many letters of a line of a result.
@@ -47,7 +48,7 @@ fn result_of(runs: &[Run]) -> String {
     let failed = runs.iter().filter(|run| run.status == Status::Failed).collect_vec();
     if let Some(first) = failed.first() {
         let seeds = failed.iter().map(|run| run.report.seed).join(", ");
-        return format!("FAILED with seed {seeds}: {}", damage_of(&first.report));
+        return format!("FAILED with seed {seeds}: {}", damage_of(first));
     }
 
     if let Status::NotTried(why) = &runs[0].status
@@ -58,19 +59,35 @@ fn result_of(runs: &[Run]) -> String {
 
     let is_late = runs.iter().any(|run| run.status == Status::Late);
     let verdict = if is_late { "late" } else { "passed" };
-    match runs.iter().filter_map(|run| run.report.measured("reprocessed")).max() {
-        Some(records @ 1..) => format!("{verdict}, with {} reprocessed", count(records, "record")),
-        _ => verdict.to_owned(),
+
+    let mut remarks = Vec::new();
+    let reprocessed = runs.iter().filter_map(|run| run.report.measured("reprocessed")).max();
+    if let Some(records @ 1..) = reprocessed {
+        remarks.push(format!("{} reprocessed", count(records, "record")));
     }
+    if let Some(restarts @ 1..) = runs.iter().map(|run| conduct::restarts(&run.lives)).max() {
+        remarks.push(format!("{} after its own crash", count(restarts, "restart")));
+    }
+
+    if remarks.is_empty() {
+        return verdict.to_owned();
+    }
+    format!("{verdict}, with {}", remarks.join(" and "))
 }
 
-fn damage_of(report: &JudgedRun) -> String {
+/// What is wrong with a failed run, in one line.
+pub(super) fn damage_of(run: &Run) -> String {
+    let report = &run.report;
     if report.conclusion.verdict >= Verdict::Unfinished {
         return "the run could not finish".to_owned();
     }
 
-    let mut parts =
-        report.results().filter(|result| result.is_wrong()).map(difference_of).collect_vec();
+    if let Some(spin @ Stop::Spun { .. }) = run.stop {
+        return spin.to_string();
+    }
+
+    let mut parts = Vec::from_iter(run.stop.map(|stop| stop.to_string()));
+    parts.extend(report.results().filter(|result| result.is_wrong()).map(difference_of));
     for failed in
         report.conclusion.expectations.iter().filter(|expectation| expectation.has_failed())
     {

@@ -91,7 +91,12 @@ pub fn main() -> ! {
 
 /// Answers with an error, and ends all processes.
 fn fail(why: String) -> ! {
-    _ = answers().and_then(|mut answers| send(&mut answers, &Err::<Report, String>(why)));
+    end_with(Err(why))
+}
+
+/// Sends a last answer, and ends all processes.
+fn end_with(answer: Result<Report, String>) -> ! {
+    _ = answers().and_then(|mut answers| send(&mut answers, &answer));
     process::exit(1)
 }
 

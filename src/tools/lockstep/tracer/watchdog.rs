@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use syscalls::Sysno;
 
+use crate::Report;
+
 /// A busy host only makes a program slow, so the limit is on processor time. Its unit is a
 /// hundredth of a second.
 const COMPUTING_MAX: u64 = 1_000;
@@ -70,11 +72,7 @@ pub fn start() {
 
             let computed_at_first = *computed_before.get_or_insert(computed);
             if computed.saturating_sub(computed_at_first) >= COMPUTING_MAX {
-                super::fail(format!(
-                    "`{name}` has computed for 10 s without waiting or reading the clock. \
-                     Threads change only at system calls, so a loop that spins on a variable never \
-                     ends"
-                ));
+                super::end_with(Ok(Report { spinning_thread: Some(name), ..Report::default() }));
             }
         }
     });

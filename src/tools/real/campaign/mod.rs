@@ -13,13 +13,13 @@ mod report;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::{fs, io};
+use std::io;
 
 use faultline_fuzz::Profile;
 use faultline_fuzz::generate::Series;
 use faultline_fuzz::shard::Plan;
 use faultline_fuzz::shrink::step_alone;
+use faultline_report::folder::OutputFolder;
 use faultline_scenario::{Scenario, render};
 use serde::{Deserialize, Serialize};
 
@@ -91,8 +91,8 @@ pub struct Played {
 
 impl RealCampaign {
     /// Draws and plays the series of a block. If it has an alarm, the reports and Kafka's logs stay
-    /// below `directory`.
-    pub fn play(&self, bench: Bench<'_>, block: u64, directory: &Path) -> io::Result<Played> {
+    /// below `out`.
+    pub fn play(&self, bench: Bench<'_>, block: u64, out: &OutputFolder) -> io::Result<Played> {
         let seed = self.first_seed + block;
         let defects = bench.software.kafka.defects();
         let series = Series { profile: self.profile, episodes: EPISODES, defects };
@@ -107,7 +107,7 @@ impl RealCampaign {
         scenario.title = format!("Generated from seed {seed}, and played on {}.", self.on);
 
         let played = self.search(&scenario, |part| {
-            let folder = directory.join(&part.name);
+            let folder = out.subfolder(&part.name);
             let (report, played) = bench.play((part, 0), &folder, seed)?;
             let mut examined = Examined::of(part, &played.outcome, &report, played.server_logs());
             if let Some(failure) = played.failure() {
@@ -117,7 +117,7 @@ impl RealCampaign {
         })?;
 
         if played.scenario.is_none() {
-            fs::remove_dir_all(directory.join(&scenario.name))?;
+            out.subfolder(&scenario.name).clear()?;
         }
         Ok(played)
     }

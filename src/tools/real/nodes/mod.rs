@@ -33,7 +33,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -43,6 +42,7 @@ use faultline_client::NewTopic;
 use faultline_config::reference::SEGMENT_BYTES_MIN;
 use faultline_judge::RunOutcome;
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
+use faultline_report::folder::OutputFolder;
 use faultline_runner::clients::ExternalClients;
 use faultline_runner::cluster::{Cluster, Configs, add_server};
 use faultline_runner::pool::lock;
@@ -121,16 +121,16 @@ impl Played {
         logs.filter(|(name, _)| name.starts_with("broker") || name.starts_with("controller"))
     }
 
-    /// Writes the log of each JVM into `directory`. Each line begins with the seconds since the
+    /// Writes the log of each JVM into `folder`. Each line begins with the seconds since the
     /// start of the workloads, as reports count them.
-    pub(crate) fn write_logs(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write_logs(&self, folder: &OutputFolder) -> io::Result<()> {
         let zero = self.outcome.started_at.as_nanos() as f64;
         for (machine, lines) in &self.left.printed {
             let mut text = String::new();
             for (at, line) in lines {
                 let _ = writeln!(text, "{:8.3} {line}", (at.as_nanos() as f64 - zero) / 1e9);
             }
-            std::fs::write(directory.join(format!("{machine}.log")), text)?;
+            folder.write(format!("{machine}.log"), text)?;
         }
         Ok(())
     }

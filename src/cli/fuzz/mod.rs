@@ -1,5 +1,7 @@
 //! `faultline fuzz` generates scenarios, and shrinks those that fail.
 
+mod findings;
+
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -7,22 +9,19 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use faultline_config::nearest;
-use faultline_experiment::{Budget, Original, Resources, Workers, has_damage, investigate};
 use faultline_fuzz::Profile;
-use faultline_fuzz::campaign::{self, Campaign, Found, Part, Tally, UserScenario};
+use faultline_fuzz::campaign::{self, Campaign, Part, Tally, UserScenario};
 use faultline_fuzz::shard::Shard;
 use faultline_protocol::defect::Defect;
-use faultline_report::JudgedRun;
-use faultline_report::chart::Picture;
-use faultline_report::files::{self, Keep, Kept};
-use faultline_report::page::{Neighbours, Packing};
+use faultline_report::folder::OutputFolder;
+use faultline_runner::interrupt::catch;
 use faultline_runner::pool::{cores, lock};
-use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Shipped, parse_duration};
-use faultline_search_report::campaign::{FailureReport, Report, as_drawn};
+use faultline_search_report::campaign::Report;
 use indicatif::ProgressBar;
 
-use super::run::below;
+use self::findings::Findings;
+pub(super) use self::findings::{save_example, write_page};
 use super::shard::{self, Log};
 use super::{
     Choice, Exit, RunFormat, announce_report, inform, interrupt, length, memory, pool, stdout_look,
@@ -60,8 +59,8 @@ Examples:
                                                    one of eight machines; see `faultline merge`
   faultline fuzz --on kafka --seeds 4                search Apache Kafka itself for bugs
 
-Ctrl-C ends a campaign within a second. It still reports, but shrinks no further failure.
-With --on, Ctrl-C and --time wait for the clusters that have begun.
+Ctrl-C ends a campaign within a second. It reports each failure, as small as it has become, and
+does not pass. With --on, --time waits for the clusters that have begun.
 
 {}
 With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was
@@ -216,9 +215,12 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         length::warn(&scenario);
         memory::warn([(&scenario, 0)], jobs);
     }
-    if let (Some(shard), Some(directory)) = (args.shard, &args.out) {
-        return run_shard(&campaign, shard, jobs, directory);
+
+    let out = OutputFolder::new(args.out.as_deref().unwrap_or(Path::new(FOUND)));
+    if let Some(shard) = args.shard {
+        return run_shard(&campaign, shard, jobs, &out);
     }
+    out.check(["campaign.svg"])?;
 
     let is_unbounded = args.seeds.is_none() && args.time.is_none();
     let failures_max = args.failures.unwrap_or(if args.defects.is_empty() { 10 } else { 1 });
@@ -233,65 +235,58 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     };
 
     let stop = stop_on_signal();
-    let progress = Progress::new(args.verbose);
+    let progress = Progress::new(false);
+    let findings = Findings::new(&campaign, args, &out);
+    let show = |tally: &Tally| {
+        progress.show(tally);
+        findings.add(tally);
+    };
     let tally = interrupt::watch(
-        || campaign::run(&campaign, &part, stop, |tally| progress.show(tally), |_| ()),
-        || conclude(&campaign, &progress.tally(), Vec::new(), args),
+        || campaign::run(&campaign, &part, stop, show, |_| ()),
+        || conclude(&campaign, &progress.tally(), &findings, args),
     );
     progress.end();
 
-    let done = Mutex::new(Vec::new());
-    let report = || conclude(&campaign, &tally, std::mem::take(&mut *lock(&done)), args);
-    interrupt::watch(|| shrink_all(&tally, &campaign, part.seeks_harm, args, &done), report)?;
+    let report = || conclude(&campaign, &tally, &findings, args);
+    if !args.no_shrink {
+        interrupt::watch(|| findings.shrink_all(&tally, part.seeks_harm), report)?;
+    }
     report()
 }
 
-/// Reports a campaign. The failures that are `done` come first, and the others are only listed.
+/// Reports a campaign, as far as it has got.
 fn conclude(
     campaign: &Campaign,
     tally: &Tally,
-    done: Vec<(&Found, FailureReport)>,
+    findings: &Findings<'_>,
     args: &FuzzArgs,
 ) -> anyhow::Result<Exit> {
     if interrupt::is_interrupted() && tally.runs == 0 {
         return Ok(interrupt::say("no run was done"));
     }
 
-    // A campaign with a time limit may end at any moment, but a number of seeds is a promise.
+    // One failure decides the question, but a pass needs all of the time or the seeds.
     let mut code = exit(campaign, tally);
-    if interrupt::is_interrupted() && args.seeds.is_some() && tally.found.is_empty() {
+    if interrupt::is_interrupted() && tally.found.is_empty() {
         code = interrupt::say(&format!("only {} runs were done", tally.runs));
     }
 
-    let directory = args.out.as_deref().unwrap_or(Path::new(FOUND));
-    let (shrunk, mut failures): (Vec<_>, Vec<_>) = done.into_iter().unzip();
-    for found in &tally.found {
-        if !shrunk.contains(&found) {
-            let mut failure = FailureReport::of(found, campaign);
-            if interrupt::is_interrupted() {
-                let drawn = as_drawn(found, campaign);
-                let file = save(directory, &drawn.name, &drawn.text)?;
-                failure.scenario = Some(file.display().to_string());
-            }
-            failures.push(failure);
-        }
-    }
-
+    let out = findings.out;
+    let failures = findings.reports(tally)?;
     let pages = Vec::from_iter(failures.iter().filter_map(|failure| failure.page.clone()));
     let mut report = Report::of(campaign, tally, failures);
-    report.add_examples(campaign, tally, |name, text| save(directory, name, text))?;
+    report.add_examples(campaign, tally, |name, text| save_example(out, name, text))?;
 
     let text = if args.verbose { report.text() } else { report.brief(stdout_look()) };
     args.format.print("fuzz", code, &text, &report.json())?;
-    let save = |(name, picture): &(&str, Picture)| picture.save(directory, name);
-    let saved =
-        std::fs::create_dir_all(directory).and_then(|()| report.charts().iter().try_for_each(save));
-    saved.with_context(|| format!("cannot write the chart to {}", directory.display()))?;
+    for (name, picture) in report.charts() {
+        picture.save(out, name)?;
+    }
     if args.verbose {
-        inform(&format!("chart: {}", directory.join("campaign.svg").display()));
+        inform(&format!("chart: {}", out.path_of("campaign.svg").display()));
     }
     for page in pages {
-        announce_report(&directory.join(page), false);
+        announce_report(&out.path_of(page), false);
     }
     Ok(code)
 }
@@ -331,17 +326,17 @@ fn run_shard(
     campaign: &Campaign,
     shard: Shard,
     jobs: usize,
-    directory: &Path,
+    out: &OutputFolder,
 ) -> anyhow::Result<Exit> {
     let stop = stop_on_signal();
-    let log = Log::open(campaign.clone(), shard, directory, stop)?;
+    let log = Log::open(campaign.clone(), shard, out, stop)?;
     let part = Part { shard, blocks_done: log.done(), ..Part::whole(jobs) };
 
     let progress = Progress::new(true);
     let search = || {
         campaign::run(campaign, &part, stop, |tally| progress.show(tally), |block| log.add(block))
     };
-    interrupt::watch(search, || Ok(shard::interrupted()));
+    interrupt::watch(|| catch(search), || Ok(shard::interrupted()));
     progress.end();
 
     log.finish(|blocks| {
@@ -366,114 +361,6 @@ pub(super) fn exit(campaign: &Campaign, tally: &Tally) -> Exit {
     } else {
         Exit::Unexpected
     }
-}
-
-/// Adds each failure to `done` when it is shrunk. A search for a defect's harm shrinks only the one
-/// that shows it best.
-fn shrink_all<'a>(
-    tally: &'a Tally,
-    campaign: &Campaign,
-    seeks_harm: bool,
-    args: &FuzzArgs,
-    done: &Mutex<Vec<(&'a Found, FailureReport)>>,
-) -> anyhow::Result<()> {
-    let _spinner = pool::spinner("shrinking and explaining");
-    let mut chosen = Vec::from_iter(&tally.found);
-    if seeks_harm && chosen.len() > 1 {
-        chosen.sort_by_cached_key(|found| campaign.harmful_case(found).is_none());
-        chosen.truncate(1);
-    }
-
-    for found in chosen {
-        if interrupt::is_interrupted() && !args.no_shrink {
-            break;
-        }
-        let report = report(found, campaign, args)?;
-        lock(done).push((found, report));
-    }
-    Ok(())
-}
-
-/// Shrinks a failure, and writes its file and its page.
-fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result<FailureReport> {
-    if args.no_shrink {
-        let mut report = FailureReport::of(found, campaign);
-        if let Some(directory) = &args.out {
-            let file = as_drawn(found, campaign);
-            report.scenario = Some(save(directory, &file.name, &file.text)?.display().to_string());
-        }
-        return Ok(report);
-    }
-    inform(&format!("Shrinking the failure of seed {}.", found.seed()));
-    let (mut report, file) = FailureReport::shrunk(found, campaign);
-    let directory = args.out.as_deref().unwrap_or(Path::new(FOUND));
-    let jobs = args.jobs.map_or_else(cores, usize::from);
-    let path = save(directory, &file.name, &file.text)?;
-    write_page(&mut report, directory, &path, files::UNLISTED, jobs)?;
-    Ok(report)
-}
-
-/// Runs a failure's scenario file, which is below `out`, and writes its page into a directory
-/// beside it.
-pub(super) fn write_page(
-    failure: &mut FailureReport,
-    out: &Path,
-    file: &Path,
-    neighbours: Neighbours,
-    jobs: usize,
-) -> anyhow::Result<()> {
-    let scenario = faultline_scenario::load(file)?;
-    let directory = file.with_extension("");
-
-    let mut reports = Vec::new();
-    let mut kept = Vec::new();
-    for variant in 0..scenario.variants.len() {
-        let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::for_diagram());
-        let mut report = JudgedRun::of(&scenario, variant, &outcome);
-
-        // A defect that was switched on is the known cause, and a run of a command is too slow.
-        let own = &scenario.variants[variant];
-        if has_damage(&report) && scenario.variants.len() == 1 && !own.has_commands() {
-            let resources = Resources {
-                budget: Budget::RUN,
-                workers: Workers::new(jobs, None),
-                original: Some(Original::of(&scenario, variant, &outcome)),
-            };
-            let text = std::fs::read_to_string(file)?;
-            investigate(&scenario, variant, &text, &mut report, resources);
-        }
-        kept.push((variant, Kept::of(&report, &outcome, Keep::default())?));
-        reports.push(report);
-    }
-
-    files::write(&directory, &mut reports, kept, neighbours, Packing::Standalone)
-        .with_context(|| format!("cannot write the report to {}", directory.display()))?;
-
-    // The last variant has the defects.
-    let story = reports.last().and_then(|report| report.stories.first());
-    failure.explanation = story.map_or_else(Vec::new, faultline_report::story_lines);
-    failure.run = reports.pop().map(Box::new);
-    failure.scenario = Some(file.display().to_string());
-    failure.page = Some(below(out, &directory.join("report.html")));
-    Ok(())
-}
-
-/// Writes a found scenario. An existing file of that name is not overwritten.
-pub(super) fn save(directory: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
-    std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
-    let stem = name.trim_end_matches(".toml");
-    for number in 1.. {
-        let name = if number == 1 { name.to_owned() } else { format!("{stem}-{number}.toml") };
-        let path = directory.join(name);
-        if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
-            return Ok(path);
-        }
-        if !path.exists() {
-            std::fs::write(&path, text).with_context(|| path.display().to_string())?;
-            return Ok(path);
-        }
-    }
-    unreachable!("some number is free")
 }
 
 /// Shows the progress of a campaign and every new failure. A terminal gets a spinner, and a pipe

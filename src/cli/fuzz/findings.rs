@@ -1,0 +1,221 @@
+//! Prints and saves each failure of a campaign as soon as it is found, and again whenever it gets
+//! smaller. So Ctrl-C loses nothing.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use faultline_experiment::{Budget, Original, Resources, Workers, has_damage, investigate};
+use faultline_fuzz::campaign::{Campaign, Found, Tally};
+use faultline_judge::Signature;
+use faultline_report::JudgedRun;
+use faultline_report::files::{self, Keep, Kept};
+use faultline_report::folder::OutputFolder;
+use faultline_report::page::{Neighbours, Packing};
+use faultline_runner::pool::{cores, lock};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{SavedScenario, Scenario, render};
+use faultline_search_report::campaign::{FailureReport, as_drawn};
+
+use super::FuzzArgs;
+use crate::run::below;
+use crate::{inform, interrupt, pool};
+
+/// What is known of each failure so far.
+pub(super) struct Findings<'a> {
+    campaign: &'a Campaign,
+    args: &'a FuzzArgs,
+    pub out: &'a OutputFolder,
+    stages: Mutex<BTreeMap<Signature, Stage>>,
+}
+
+enum Stage {
+    /// It has no file, because it will not be shrunk.
+    Found,
+    /// The file with this name has its smallest scenario so far.
+    Shrinking(String),
+    Shrunk(Box<FailureReport>),
+}
+
+impl<'a> Findings<'a> {
+    pub fn new(campaign: &'a Campaign, args: &'a FuzzArgs, out: &'a OutputFolder) -> Findings<'a> {
+        Findings { campaign, args, out, stages: Mutex::default() }
+    }
+
+    /// Announces and saves the failures that are new.
+    pub fn add(&self, tally: &Tally) {
+        let mut stages = lock(&self.stages);
+        for found in &tally.found {
+            let signature = &found.failure.signature;
+            if stages.contains_key(signature) {
+                continue;
+            }
+
+            let seed = found.seed();
+            let mut line = format!("Seed {seed} fails: {signature}.");
+            let mut stage = Stage::Found;
+            if !self.args.no_shrink {
+                let name = format!("{}-{seed}-so-far.toml", self.campaign.profile.name());
+                let text = text_so_far(found, self.campaign.scenario(seed));
+                match self.out.add_scenario(&name, &text) {
+                    Ok(name) => {
+                        line += &format!(" It is saved in {}.", self.out.path_of(&name).display());
+                        stage = Stage::Shrinking(name);
+                    }
+                    Err(error) => warn(&error),
+                }
+            }
+
+            stages.insert(signature.clone(), stage);
+            inform(&line);
+        }
+    }
+
+    /// A search for a defect's harm shrinks only the failure that shows it best.
+    pub fn shrink_all(&self, tally: &Tally, seeks_harm: bool) -> anyhow::Result<()> {
+        let _spinner = pool::spinner("shrinking and explaining");
+        let mut chosen = Vec::from_iter(&tally.found);
+        if seeks_harm && chosen.len() > 1 {
+            chosen.sort_by_cached_key(|found| self.campaign.harmful_case(found).is_none());
+            chosen.truncate(1);
+        }
+
+        for found in chosen {
+            if interrupt::is_interrupted() {
+                break;
+            }
+            self.shrink(found)?;
+        }
+        Ok(())
+    }
+
+    /// Shrinks a failure, and writes its file and its page.
+    fn shrink(&self, found: &Found) -> anyhow::Result<()> {
+        inform(&format!("Shrinking the failure of seed {}.", found.seed()));
+        let signature = &found.failure.signature;
+        let so_far = match lock(&self.stages).get(signature) {
+            Some(Stage::Shrinking(name)) => Some(name.clone()),
+            Some(Stage::Found | Stage::Shrunk(_)) | None => None,
+        };
+
+        let keep = |smaller: &Scenario| {
+            if let Some(name) = &so_far
+                && let Err(error) = self.out.write(name, text_so_far(found, smaller.clone()))
+            {
+                warn(&error);
+            }
+        };
+        let (mut report, file) = FailureReport::shrunk(found, self.campaign, &keep);
+
+        let note = |report: &FailureReport| {
+            lock(&self.stages).insert(signature.clone(), Stage::Shrunk(report.clone().into()));
+        };
+        let path = save_example(self.out, &file.name, &file.text)?;
+        report.scenario = Some(path.display().to_string());
+        note(&report);
+        if let Some(name) = &so_far {
+            self.out.remove(name)?;
+        }
+
+        let jobs = self.args.jobs.map_or_else(cores, usize::from);
+        write_page(&mut report, self.out, &path, files::UNLISTED, jobs)?;
+        note(&report);
+        Ok(())
+    }
+
+    /// The report of each failure. Those that are shrunk come first.
+    pub fn reports(&self, tally: &Tally) -> io::Result<Vec<FailureReport>> {
+        let mut shrunk = Vec::new();
+        let mut others = Vec::new();
+        for found in &tally.found {
+            let file = match lock(&self.stages).get(&found.failure.signature) {
+                Some(Stage::Shrunk(report)) => {
+                    shrunk.push(FailureReport::clone(report));
+                    continue;
+                }
+                Some(Stage::Shrinking(name)) => Some(self.out.path_of(name)),
+                Some(Stage::Found) | None => self.save_as_drawn(found)?,
+            };
+
+            let mut report = FailureReport::of(found, self.campaign);
+            report.scenario = file.map(|file| file.display().to_string());
+            others.push(report);
+        }
+
+        shrunk.extend(others);
+        Ok(shrunk)
+    }
+
+    /// Without `--out`, only a campaign that was interrupted saves what it has not shrunk.
+    fn save_as_drawn(&self, found: &Found) -> io::Result<Option<PathBuf>> {
+        if self.args.out.is_none() && !interrupt::is_interrupted() {
+            return Ok(None);
+        }
+        let file = as_drawn(found, self.campaign);
+        save_example(self.out, &file.name, &file.text).map(Some)
+    }
+}
+
+/// The campaign continues after this error, because it saves each failure again at its end.
+fn warn(error: &io::Error) {
+    inform(&format!("warning: {error}"));
+}
+
+fn text_so_far(found: &Found, scenario: Scenario) -> String {
+    let rule = &found.failure.signature.rule;
+    let title = format!("From seed {}, and not yet fully shrunk: {rule}.", found.seed());
+    render(&Scenario { title, ..scenario }, &[])
+}
+
+/// Writes a found scenario, and returns its path. An earlier one with that name stays.
+pub(crate) fn save_example(out: &OutputFolder, name: &str, text: &str) -> io::Result<PathBuf> {
+    Ok(out.path_of(out.add_scenario(name, text)?))
+}
+
+/// Runs a failure's scenario file, which is below `out`, and writes its page into a directory
+/// beside it.
+pub(crate) fn write_page(
+    failure: &mut FailureReport,
+    out: &OutputFolder,
+    file: &Path,
+    neighbours: Neighbours,
+    jobs: usize,
+) -> anyhow::Result<()> {
+    let scenario = faultline_scenario::load(file)?;
+    let text = faultline_scenario::read_text(file)?;
+    let saved = Arc::new(SavedScenario::of(&scenario, &text));
+    let folder = OutputFolder::new(file.with_extension(""));
+    files::check(&folder, Keep::default())?;
+
+    let mut reports = Vec::new();
+    let mut kept = Vec::new();
+    for variant in 0..scenario.variants.len() {
+        let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::for_diagram());
+        let mut report = JudgedRun::of(&scenario, variant, &outcome);
+        report.saved = Some(saved.clone());
+
+        // A defect that was switched on is the known cause, and a run of a command is too slow.
+        let own = &scenario.variants[variant];
+        if has_damage(&report) && scenario.variants.len() == 1 && !own.has_commands() {
+            let resources = Resources {
+                budget: Budget::RUN,
+                workers: Workers::new(jobs),
+                original: Some(Original::of(&scenario, variant, &outcome)),
+            };
+            investigate(&scenario, variant, &text, &mut report, resources);
+        }
+        kept.push((variant, Kept::of(&report, &outcome, Keep::default())?));
+        reports.push(report);
+    }
+
+    files::write(&folder, &mut reports, kept, neighbours, Packing::Standalone)?;
+
+    // The last variant has the defects.
+    let story = reports.last().and_then(|report| report.stories.first());
+    failure.explanation = story.map_or_else(Vec::new, faultline_report::story_lines);
+    failure.run = reports.pop().map(Box::new);
+    failure.scenario = Some(file.display().to_string());
+    failure.page = Some(below(out, &folder.path_of("report.html")));
+    Ok(())
+}

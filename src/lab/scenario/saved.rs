@@ -1,0 +1,120 @@
+//! A scenario as a report keeps it, so that its runs can be repeated without the user's files.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use toml_edit::visit::{Visit, visit_table_like_kv};
+use toml_edit::{DocumentMut, Item};
+
+use crate::{Command, Role, Scenario, ScenarioError, Variant, load, parse, render};
+
+/// A scenario that needs no other file, except a user's program. It has no secret.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SavedScenario {
+    pub name: String,
+    /// The path that the command line had, or the name of a shipped scenario.
+    pub file: String,
+    /// The scenario as TOML, with the changes of `--set`.
+    pub text: String,
+    /// The variables and the logins of its commands. Their values may be secrets, so the text
+    /// lacks them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub withheld: BTreeSet<String>,
+}
+
+impl SavedScenario {
+    /// Keeps the `text` from which the scenario was read, if that stands alone and has no command.
+    pub fn of(scenario: &Scenario, text: &str) -> SavedScenario {
+        if scenario.variants.iter().any(Variant::has_commands) || names_properties_file(text) {
+            return SavedScenario::rendered(scenario);
+        }
+
+        SavedScenario {
+            name: scenario.name.clone(),
+            file: scenario.file.clone(),
+            text: text.to_owned(),
+            withheld: BTreeSet::new(),
+        }
+    }
+
+    /// Writes the scenario again. Of a properties file, the text gets only the simulated settings.
+    pub fn rendered(scenario: &Scenario) -> SavedScenario {
+        let mut public = scenario.clone();
+        let mut withheld = BTreeSet::new();
+        for (_, command) in public.variants.iter_mut().flat_map(commands_of) {
+            withheld.extend(std::mem::take(&mut command.environment).into_keys());
+            withheld.extend(std::mem::take(&mut command.logins).into_keys());
+        }
+
+        let text = render(&public, &[]);
+        SavedScenario { name: public.name, file: public.file, text, withheld }
+    }
+
+    /// Reads the scenario. Its commands lack all that was withheld.
+    ///
+    /// # Errors
+    /// This version rejects the text.
+    pub fn parse(&self) -> Result<Scenario, ScenarioError> {
+        parse(&self.name, &self.file, &self.text)
+    }
+
+    /// Gives the commands of the parsed `scenario` the withheld values, as its file has them now.
+    /// Returns the names that are still missing.
+    pub fn restore_withheld(&self, scenario: &mut Scenario) -> BTreeSet<String> {
+        let mut missing = self.withheld.clone();
+        if missing.is_empty() {
+            return missing;
+        }
+        let Ok(mut current) = load(Path::new(&self.file)) else { return missing };
+
+        let of_file = commands_of(&mut current.variants[0]);
+        for (machine, command) in scenario.variants.iter_mut().flat_map(commands_of) {
+            let Some((_, known)) = of_file.iter().find(|(other, _)| *other == machine) else {
+                continue;
+            };
+            command.environment.clone_from(&known.environment);
+            command.logins.clone_from(&known.logins);
+
+            for values in [&mut command.environment, &mut command.logins] {
+                values.retain(|name, _| self.withheld.contains(name));
+                missing.retain(|name| !values.contains_key(name));
+            }
+        }
+        missing
+    }
+}
+
+/// Each command with the name of its workload. That of a mirror has none.
+fn commands_of(variant: &mut Variant) -> Vec<(Option<String>, &mut Command)> {
+    let mut commands = Vec::new();
+    for workload in &mut variant.workloads {
+        if let Role::Command { command, .. } | Role::Companion { command } = &mut workload.role {
+            commands.push((Some(workload.name.clone()), command));
+        }
+    }
+
+    if let Some(command) = variant.mirror.as_mut().and_then(|mirror| mirror.command.as_mut()) {
+        commands.push((None, command));
+    }
+    commands
+}
+
+/// Whether any table has the key `properties`.
+fn names_properties_file(text: &str) -> bool {
+    struct Search {
+        has_found: bool,
+    }
+
+    impl<'a> Visit<'a> for Search {
+        fn visit_table_like_kv(&mut self, key: &'a str, item: &'a Item) {
+            self.has_found |= key == "properties";
+            visit_table_like_kv(self, key, item);
+        }
+    }
+
+    let document: DocumentMut = text.parse().expect("a scenario was read from it");
+    let mut search = Search { has_found: false };
+    search.visit_document(&document);
+    search.has_found
+}
