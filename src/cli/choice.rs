@@ -2,8 +2,8 @@
 
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
-use faultline_experiment::with_overrides;
 use faultline_report::set_options;
+use faultline_scenario::with_overrides;
 use faultline_scenario::{Scenario, Source};
 use itertools::Itertools as _;
 

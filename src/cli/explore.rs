@@ -454,9 +454,6 @@ fn report(
     let json = to_json(&Report { schema: SCHEMA, command: &search.command, variants })?;
     out.write("report.json", &json)?;
     let witnesses = || variants.iter().flat_map(Explored::witnesses);
-    for witness in witnesses() {
-        OutputFolder::current().write(&witness.file, &witness.scenario)?;
-    }
 
     let mut text = variants.iter().map(|variant| explored::text(variant, stdout_look())).join("\n");
     let left_out =
@@ -479,5 +476,11 @@ fn report(
     }
 
     let exit = exits.into_iter().min().unwrap_or(without_findings);
-    format.print(&search.command, exit, &text, &json)
+    let exit = format.print(&search.command, exit, &text, &json)?;
+
+    // A foreign file under one of these names must not cost the answer.
+    for witness in witnesses() {
+        OutputFolder::current().write(&witness.file, &witness.scenario)?;
+    }
+    Ok(exit)
 }

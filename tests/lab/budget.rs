@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_experiment::with_overrides;
 use faultline_fuzz::shrink::as_admitted;
 use faultline_fuzz::{Profile, generate};
 use faultline_judge::RunOutcome;
@@ -12,6 +11,7 @@ use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation};
 use faultline_protocol::{BrokerEpoch, machine_of};
 use faultline_report::{JudgedRun, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::with_overrides;
 use faultline_scenario::{
     Action, Fault, FaultKind, NetworkAction, Scenario, Subject, Target, When, parse, render,
 };

@@ -24,6 +24,8 @@ enum Problem {
 // FIXME: Each of these is a false alarm, a defect that the judge cannot name, or a missing answer.
 const OPEN: &[(&str, Problem)] = &[
     ("open-alarms/commit-stored-in-part", Problem::Alarm("consumer-position")),
+    ("open-alarms/join-during-shutdown", Problem::Alarm("broken-promise")),
+    ("open-alarms/marker-after-unregistration", Problem::Alarm("stuck-transaction")),
     ("open-alarms/static-member-loses-assignment", Problem::Alarm("stuck-group")),
     ("open-alarms/torn-logs-of-failed-start", Problem::Alarm("corrupt-copy")),
     ("open-answers/first-after-bounce", Problem::NoHarm),

@@ -142,6 +142,8 @@ pub enum ProfileArg {
     Share,
     /// One step at a time, compared with a reference model
     Calm,
+    /// Three zones and Kafka's default timeouts, with failures and rolling restarts
+    Production,
     /// Everything that one cluster does
     All,
     /// Two clusters, MirrorMaker and failovers
@@ -156,6 +158,7 @@ impl ProfileArg {
             ProfileArg::Groups => Profile::Groups,
             ProfileArg::Transactions => Profile::Transactions,
             ProfileArg::Calm => Profile::Calm,
+            ProfileArg::Production => Profile::Production,
             ProfileArg::All => Profile::All,
             ProfileArg::Mirror => Profile::Mirror,
             ProfileArg::Share => Profile::Share,
@@ -182,8 +185,10 @@ pub fn fuzz(args: &FuzzArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     if args.scenario.is_none() && !args.choice.variant.is_empty() {
         bail!("--variant needs a scenario: faultline fuzz SCENARIO --variant …");
     }
-    if args.scenario.is_some() && args.profile == ProfileArg::Calm {
-        bail!("--profile calm draws its own cluster and clients, so it takes no scenario");
+    if args.scenario.is_some() && matches!(args.profile, ProfileArg::Calm | ProfileArg::Production)
+    {
+        let name = args.profile.profile().name();
+        bail!("--profile {name} draws its own cluster and clients, so it takes no scenario");
     }
     if args.scenario.is_none() && !args.choice.set.is_empty() {
         bail!("--set needs a scenario: faultline fuzz SCENARIO --set …");

@@ -33,6 +33,8 @@ pub struct SelectedRun {
 pub struct Input {
     pub scenario: Scenario,
     pub text: String,
+    /// Says where the values come from that the report does not store.
+    note: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -106,7 +108,11 @@ impl Selection {
 
         // `faultline run` prints the path of the page, whose data lies beside it.
         if path.extension().is_some_and(|extension| extension == "html") {
-            return Selection::of_report(&path.with_file_name("report.json"), choice);
+            let data = path.with_file_name("report.json");
+            if !data.exists() {
+                bail!("{} needs the report.json of its folder beside it", path.display());
+            }
+            return Selection::of_report(&data, choice);
         }
 
         let source = shipped.find(path)?;
@@ -117,7 +123,7 @@ impl Selection {
         let (text, scenario) = choice::read(&source, &choice.set)?;
         crate::tools::hand_over_for([&scenario])?;
         let variants = choice.variants(&scenario)?;
-        let input = Arc::new(Input { scenario, text });
+        let input = Arc::new(Input { scenario, text, note: None });
 
         let mut runs = Vec::new();
         for variant in variants {
@@ -169,6 +175,9 @@ impl Selection {
             )
         })?;
         crate::tools::hand_over_for(runs.iter().map(|run| &run.input.scenario))?;
+        for note in runs.iter().filter_map(|run| run.input.note.as_ref()).dedup() {
+            inform(note);
+        }
         Ok(Selection { runs, version })
     }
 
@@ -233,17 +242,17 @@ fn input_of(saved: &SavedScenario) -> anyhow::Result<Input> {
         anyhow::anyhow!("its saved scenario is rejected\n{}", error.render(false, 100))
     })?;
     if saved.withheld.is_empty() {
-        return Ok(Input { scenario, text: saved.text.clone() });
+        return Ok(Input { scenario, text: saved.text.clone(), note: None });
     }
 
     let missing = saved.restore_withheld(&mut scenario);
-    if !missing.is_empty() {
-        inform(&format!(
-            "note: the program runs without {}. A report stores no variables or logins, and {} no \
-             longer has these.",
-            missing.iter().join(", "),
-            saved.file
-        ));
-    }
-    Ok(Input { text: render(&scenario, &[]), scenario })
+    let source = if missing.is_empty() {
+        format!("{} have the values that {} has now", saved.withheld.iter().join(", "), saved.file)
+    } else {
+        let names = missing.iter().join(", ");
+        format!("the program runs without {names}, which {} no longer has", saved.file)
+    };
+
+    let note = format!("note: {source}. A report stores no variables or logins.");
+    Ok(Input { text: render(&scenario, &[]), scenario, note: Some(note) })
 }

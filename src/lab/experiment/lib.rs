@@ -24,7 +24,6 @@ mod consequences;
 mod edit;
 mod guarantees;
 mod lab;
-mod overrides;
 mod programs;
 mod remedies;
 mod roll;
@@ -43,7 +42,6 @@ use faultline_verdict::{
 use guarantees::Expected;
 pub use lab::{Budget, Original, Resources, Workers};
 use lab::{Lab, Spent};
-pub use overrides::with_overrides;
 pub use programs::{confirm, has_failed_program, investigate_programs};
 use remedies::Priority;
 pub use seeds::try_further_seeds;

@@ -11,6 +11,7 @@ use faultline_scenario::{
 };
 use faultline_trace::broker_of;
 use faultline_verdict::JudgedRun;
+use itertools::Itertools as _;
 use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
 use crate::edit::{add_fault, tables};
@@ -50,7 +51,14 @@ pub(crate) fn is_planned(fault: &Fault) -> bool {
 }
 
 /// Postpones each planned stop that begins before the previous machine has been back for [`GAP`].
+/// A `rolling-restart` can wait by itself, so it only loses its interval.
 pub(crate) fn one_at_a_time(variant: &Variant, run: &JudgedRun) -> Option<Procedure> {
+    let is_hasty = |fault: &Fault| fault.action.roll().is_some_and(|roll| roll.interval.is_some());
+    let hasty = variant.faults.iter().positions(is_hasty).collect_vec();
+    if !hasty.is_empty() {
+        return Some(Procedure::AwaitRecovery(hasty));
+    }
+
     let mut free_at = Duration::ZERO;
     let mut changed = Vec::new();
     for mut stop in planned_stops(variant, run) {

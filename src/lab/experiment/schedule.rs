@@ -24,6 +24,8 @@ const HANDOVER: Duration = Duration::from_secs(2);
 pub enum Procedure {
     /// The planned stops follow each other.
     OneAtATime(Roll),
+    /// These rolling restarts wait for each machine, instead of an interval.
+    AwaitRecovery(Vec<usize>),
     /// These faults no longer enable unclean elections.
     KeepElectionsClean(Vec<usize>),
     /// No producer takes the transactional id of another.
@@ -40,6 +42,7 @@ impl Procedure {
             Procedure::OneAtATime(_) => {
                 Text::say("change-one-at-a-time", json!({ "gap": format_duration(GAP) }))
             }
+            Procedure::AwaitRecovery(_) => Text::plain("change-await-recovery"),
             Procedure::KeepElectionsClean(_) => Text::plain("change-clean-elections"),
             Procedure::OwnTransactionalIds => Text::plain("change-own-ids"),
             Procedure::Restart { broker, after } => {
@@ -54,6 +57,7 @@ impl Procedure {
     pub(crate) fn caveat(&self) -> &'static str {
         match self {
             Procedure::OneAtATime(_) => "wait-for-isr",
+            Procedure::AwaitRecovery(_) => "slower-roll",
             Procedure::KeepElectionsClean(_) => "stays-offline",
             Procedure::OwnTransactionalIds => "no-fencing",
             Procedure::Restart { .. } => "needs-restart",
@@ -65,6 +69,12 @@ impl Procedure {
     pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {
         match self {
             Procedure::OneAtATime(roll) => roll.apply(document)?,
+            Procedure::AwaitRecovery(indexes) => {
+                let mut faults = tables(document, "fault");
+                for index in indexes {
+                    faults.get_mut(*index)?.remove("interval")?;
+                }
+            }
             Procedure::KeepElectionsClean(indexes) => {
                 let mut faults = tables(document, "fault");
                 for index in indexes {

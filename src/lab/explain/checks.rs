@@ -83,6 +83,7 @@ pub fn mode_of(cause: Cause) -> Option<Mode> {
         Cause::AbortedNotDropped => ClientReturnsAborted,
         Cause::BelievedDeposed => DeposedLeaderBelieved,
         Cause::ClientTimeouts | Cause::FetcherTimeouts => TimeoutsTooShort,
+        Cause::SessionTooShort => SessionTooShort,
         Cause::CoordinatorLimits => CoordinatorLimits,
         Cause::CoordinatorClockBehind | Cause::BeganInFuture => CoordinatorClockBehind,
         Cause::Unregistered | Cause::IdChanged => BrokerRetired,

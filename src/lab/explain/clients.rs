@@ -46,6 +46,16 @@ fn diagnose_death<'r, 'a>(run: &'r Run<'a>, fatal: ErrorCount) -> Option<Diagnos
         return Some(Diagnosis::drafted(story, mode, Vec::new()));
     }
 
+    if let Some(event) = run.trace.get(fatal.first)
+        && event.machine == fatal.client
+        && let TraceKind::ReadFailed { partition: Some(partition), lacks_position: true, .. } =
+            event.what
+    {
+        let mut story = Story::new(run, Harm::FatalError, partition);
+        let mode = story.decide(fatal.first, Mode::NoResetPolicy);
+        return Some(Diagnosis::drafted(story, mode, Vec::new()));
+    }
+
     // The death of a producer has no event, but its open sends end with the same error.
     let mut errors = run.outcome.timeline.client_errors();
     let of_send =

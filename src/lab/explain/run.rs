@@ -345,8 +345,15 @@ impl<'a> Run<'a> {
 
     /// The end of the fault that started at an event.
     pub(crate) fn fault_end(&self, start: usize) -> Option<usize> {
+        let fault = self.fault_of(start)?;
+        let is_roll = self.variant.faults.get(fault)?.action.roll().is_some();
+
+        // The turns of a rolling restart can overlap.
+        let is_same_turn = |ended: &Vec<String>| matches!(&self.trace[start].what, TraceKind::FaultStarted { targets, .. } if targets == ended);
         self.first_event(self.machine(start), start..usize::MAX, |what| match what {
-            TraceKind::FaultEnded { index, .. } => Some(*index) == self.fault_of(start),
+            TraceKind::FaultEnded { index, targets } => {
+                *index == fault && (!is_roll || is_same_turn(targets))
+            }
             _ => false,
         })
     }

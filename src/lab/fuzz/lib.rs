@@ -75,10 +75,12 @@ pub enum Profile {
     Share,
     /// One step at a time under safe settings, compared with a reference model. `All` includes it.
     Calm,
+    /// Three zones and Kafka's default timeouts, under an operator's everyday events.
+    Production,
 }
 
 impl Profile {
-    pub const ALL: [Profile; 8] = [
+    pub const ALL: [Profile; 9] = [
         Profile::Replication,
         Profile::Storage,
         Profile::Groups,
@@ -87,6 +89,7 @@ impl Profile {
         Profile::Mirror,
         Profile::Share,
         Profile::Calm,
+        Profile::Production,
     ];
 
     /// Looks a profile up by its [name](Profile::name).

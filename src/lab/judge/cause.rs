@@ -63,6 +63,7 @@ causes! {
     /// (`DefaultAutoTopicCreationManager`).
     NoTransactionTopic: Settings("transaction.state.log.replication.factor");
     NoShareStateTopic: Settings("share.coordinator.state.topic.replication.factor");
+    SessionTooShort: Settings("broker.session.timeout.ms and broker.heartbeat.interval.ms");
     ClientTimeouts: Settings("the client's request.timeout.ms or reconnect.backoff.ms");
     /// A follower hears of the high watermark only in responses, and an empty one comes after
     /// `replica.fetch.wait.max.ms`.
@@ -120,7 +121,7 @@ causes! {
     RequestRejected: Operator("a rejected request");
     BelievedDeposed: Settings("a position without a leader epoch (KIP-320)");
     DiskReplaced: Settings("a dead disk");
-    MetadataLost: Settings("a single controller, whose disk has died");
+    MetadataLost: Settings("dead disks in a majority of the controllers");
     Unregistered: Operator("an unregistered broker");
     IdChanged: Operator("a changed broker id");
     TopicDeleted: Operator("a deleted topic");
@@ -343,6 +344,7 @@ settings! {
     NoOffsetsTopic,
     NoTransactionTopic,
     NoShareStateTopic,
+    SessionTooShort,
     ClientTimeouts,
     FetcherTimeouts,
     BeganAtEnd,

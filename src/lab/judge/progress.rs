@@ -22,6 +22,7 @@ const LASTING_CAUSES: &[Cause] = &[
     Cause::NoShareStateTopic,
     Cause::NoTransactionTopic,
     Cause::RemovedLeaderNeeded,
+    Cause::SessionTooShort,
     Cause::Unregistered,
     Cause::UntrustedDisk,
 ];
@@ -57,6 +58,15 @@ impl ClusterState {
         self.corruption(partition.id, broker, &[FileKind::Log], ALL_OFFSETS)
             .or_else(|| self.halt(Subject::Broker(broker)))
             .or_else(|| self.corruption_that_keeps_down(broker))
+            .or_else(|| self.why_fenced_without_faults())
+    }
+
+    /// A session that ends before the next heartbeat gets every broker fenced again and again.
+    fn why_fenced_without_faults(&self) -> Option<Allowance> {
+        if !faultline_scenario::is_session_too_short(&self.settings.brokers) {
+            return None;
+        }
+        Some(Setting::SessionTooShort.into())
     }
 
     fn corruption_that_keeps_down(&self, broker: BrokerId) -> Option<Allowance> {

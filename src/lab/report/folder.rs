@@ -198,8 +198,8 @@ impl<'a> Directory<'a> {
         if !self.is_foreign(name)? {
             return Ok(());
         }
-        let message = "Faultline has not written that file, or it was changed since. Move it, or \
-            choose another place with --out";
+        let message = "Faultline has not written that file, or it was changed since. Move it or \
+            its folder, or choose another place with --out";
         Err(io::Error::new(ErrorKind::AlreadyExists, message))
     }
 

@@ -121,6 +121,7 @@ impl RunOf {
             }],
             pinned: Default::default(),
             admissions: Default::default(),
+            unfinished_rolls: Default::default(),
             holds: Vec::new(),
             connection_attempts: Vec::new(),
             violations: Vec::new(),

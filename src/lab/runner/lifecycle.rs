@@ -13,7 +13,7 @@ use faultline_world::name::Name;
 use faultline_world::{Rng, Time, World};
 use rand::RngExt;
 
-use super::crashes::Crash;
+use super::crashes::{Crash, Signal};
 use super::recorder::Recorder;
 
 /// The supervisor and the members look at the [`Roster`] this often while they wait for each other.
@@ -29,6 +29,22 @@ pub(crate) struct Roster {
     /// The members of consumer groups that have started or returned as planned, and cannot read
     /// yet.
     pub arrivals: BTreeMap<Name, Arrival>,
+    /// The members that a rolling restart has stopped. Only they report their presence.
+    pub presence: BTreeMap<Name, Presence>,
+}
+
+/// What a rolling restart sees of a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The application that was asked to stop still runs.
+    Stopping,
+    /// It is down, or on its way into its group.
+    Away,
+    /// It is in its group, and has no partition.
+    Spare {
+        since: Time,
+    },
+    Reading,
 }
 
 /// A member can read all its partitions.
@@ -83,6 +99,8 @@ pub(crate) struct Lifecycle {
     restart_at: Option<Time>,
     /// A fault has crashed it, and it restarts when that fault ends.
     awaits_end_of_crash: bool,
+    /// The fault for which it is closing.
+    stopped_by: Option<Because>,
     processing: Duration,
     processing_spread: Duration,
     rng: Rng,
@@ -105,6 +123,7 @@ impl Lifecycle {
             ending: membership.ending,
             restart_at: None,
             awaits_end_of_crash: false,
+            stopped_by: None,
             processing: membership.processing,
             processing_spread: membership.processing_spread,
             rng: world.rng("processing"),
@@ -141,6 +160,25 @@ impl Lifecycle {
         }
     }
 
+    /// Tells a rolling restart how far this member has come. `partitions` counts its partitions, if
+    /// it is in its group and can read them.
+    pub fn note_presence(&self, now: Time, partitions: impl FnOnce() -> Option<usize>) {
+        let Some(before) = self.recorder.state().roster.presence.get(&self.name).copied() else {
+            return;
+        };
+
+        let is_stopping = self.signal().is_some() || self.activity == Activity::Closing;
+        let presence = match partitions() {
+            _ if self.is_down() => Presence::Away,
+            _ if is_stopping => Presence::Stopping,
+            None => Presence::Away,
+            Some(0) if matches!(before, Presence::Spare { .. }) => before,
+            Some(0) => Presence::Spare { since: now },
+            Some(_) => Presence::Reading,
+        };
+        self.recorder.state().roster.presence.insert(self.name, presence);
+    }
+
     /// The planned end with its time.
     fn ending(&self) -> Option<(Time, Ending)> {
         let ending = self.ending?;
@@ -166,6 +204,12 @@ impl Lifecycle {
             return None;
         }
 
+        if let Some(Signal::Restart { fault }) = self.signal() {
+            // The signal stays, and makes the restart due at once.
+            self.awaits_end_of_crash = true;
+            return Some(Because::Fault(fault as u32));
+        }
+
         let crash = self.crash()?;
         self.restart_at = None;
         self.awaits_end_of_crash = crash.restarts;
@@ -176,9 +220,16 @@ impl Lifecycle {
         self.recorder.state().crashes.of(self.name)
     }
 
+    fn signal(&self) -> Option<Signal> {
+        self.recorder.state().crashes.signals.get(&self.name).copied()
+    }
+
     /// Whether an orderly stop is due, and waits for the batch.
     pub fn is_stopping(&self, now: Time) -> bool {
-        self.ending().is_some_and(|(at, ending)| ending.kind == EndingKind::Stop && at <= now)
+        matches!(self.signal(), Some(Signal::Stop(_)))
+            || self
+                .ending()
+                .is_some_and(|(at, ending)| ending.kind == EndingKind::Stop && at <= now)
     }
 
     /// Draws the time that it needs for its next record.
@@ -189,8 +240,17 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the planned end if it begins now, and plans the restart.
+    /// Returns the planned end or the fault's orderly stop if it begins now, and plans the restart.
     pub fn take_due_ending(&mut self, now: Time) -> Option<EndingKind> {
+        if self.activity == Activity::Polling
+            && let Some(Signal::Stop(stop)) = self.signal()
+        {
+            self.recorder.state().crashes.signals.remove(&self.name);
+            self.stopped_by = Some(Because::Fault(stop.fault as u32));
+            self.awaits_end_of_crash = stop.restarts;
+            return Some(EndingKind::Stop);
+        }
+
         let (at, ending) = self.ending()?;
         let can_end = match self.activity {
             Activity::Polling => true,
@@ -217,31 +277,51 @@ impl Lifecycle {
     /// Ends the application. `thrown` is the error or the fault that has ended it.
     pub fn exit(&mut self, now: Time, closed: bool, thrown: Option<Because>) {
         self.activity = Activity::Down;
+        let cause = thrown.or(self.stopped_by.take());
         self.trace_because(
             now,
             MemberEvent::Ended { closed, restarts: self.will_restart() },
-            thrown,
+            cause,
         );
     }
 
     pub fn is_restart_due(&self, now: Time) -> bool {
+        if !self.is_down() {
+            return false;
+        }
+        if matches!(self.signal(), Some(Signal::Restart { .. })) {
+            return true;
+        }
+
         if self.awaits_end_of_crash {
             // If only a crash without an end remains, the application restarts, and that crash then
             // ends it for good.
-            return self.crash().is_none_or(|crash| !crash.restarts);
+            let oldest = self.recorder.state().crashes.keeping_down(self.name);
+            return oldest.is_none_or(|crash| !crash.restarts);
         }
-        self.is_down() && self.restart_at.is_some_and(|at| at <= now)
+        self.restart_at.is_some_and(|at| at <= now)
     }
 
     pub fn restart(&mut self) {
         self.awaits_end_of_crash = false;
         self.restart_at = None;
+        self.stopped_by = None;
         self.activity = Activity::Polling;
+
+        // A stop that is still in force concerns the new application too.
+        let crashes = &mut self.recorder.state().crashes;
+        crashes.signals.remove(&self.name);
+        if let Some(stop) = crashes.keeping_down(self.name).filter(|stop| stop.is_orderly) {
+            crashes.signals.insert(self.name, Signal::Stop(stop));
+        }
     }
 
     /// The next time at which it acts. The timers of its clients count only while it runs.
     pub fn deadline(&self, now: Time, timers: impl FnOnce() -> Option<Time>) -> Option<Time> {
         let work = match self.activity {
+            Activity::Down if self.awaits_end_of_crash && self.is_restart_due(now) => {
+                return Some(now);
+            }
             Activity::Down => return self.restart_at,
             Activity::Processing(until) => Some(until),
             Activity::Polling | Activity::Committing | Activity::Writing | Activity::Closing => {

@@ -147,6 +147,9 @@ impl ShareProcess {
 
         self.record_consumer_events(net);
         self.note_presence();
+        self.life.note_presence(now, || {
+            if self.has_joined() { Some(self.consumer.assignment().len()) } else { None }
+        });
         if self.life.started_at().is_none() {
             self.life.note_readiness(now, self.has_joined(), self.consumer.assignment());
         }

@@ -199,6 +199,11 @@ impl Diagnostics {
 
 /// Suggests the candidate most like `word`, or lists all candidates.
 pub(super) fn suggestion(word: &str, candidates: &[&str]) -> String {
+    let with_racks = word.replace("zone", "rack");
+    if candidates.contains(&with_racks.as_str()) {
+        return format!("Kafka calls a zone a rack: write `{with_racks}`");
+    }
+
     did_you_mean(word, candidates.iter().copied())
         .unwrap_or_else(|| format!("known here: {}", candidates.join(", ")))
 }

@@ -26,6 +26,8 @@ mod clients;
 mod command;
 mod diagnostics;
 mod draft;
+pub mod edit;
+mod edited_axes;
 mod expect;
 mod expression;
 mod faults;
@@ -33,6 +35,7 @@ pub mod hardware;
 mod machines;
 mod mirror;
 mod model;
+mod overrides;
 mod properties;
 mod quantity;
 mod render;
@@ -60,17 +63,18 @@ pub use diagnostics::{Diagnostic, ScenarioError};
 pub use faults::disk::DiskAction;
 pub use faults::{
     Action, AdminAction, ClockAction, Cycle, FaultKind, Link, Machines, Messages, NetworkAction,
-    ProcessAction, Rejection, Resolve, Strike, Subject, disk,
+    ProcessAction, Rejection, Resolve, Roll, Strike, Subject, disk,
 };
 pub use mirror::{FailoverOffsets, MIRROR, Mirror};
 pub use model::*;
+pub use overrides::with_overrides;
 pub use render::{fault_table, format_duration, render};
 pub use saved::SavedScenario;
 pub use schema::schema;
 pub use share::{SHARE_KEYS, ShareKey, Sharing};
 pub use shipped::{Shipped, ShippedScenario, Source, UnknownName};
 use table::Section;
-pub use timeouts::Timeouts;
+pub use timeouts::{Timeouts, is_session_too_short};
 pub use tolerance::Tolerance;
 use toml_edit::Document;
 pub use vocabulary::DEFECTS_AXIS;
@@ -124,32 +128,48 @@ pub fn label_has(label: &str, wanted: &str) -> bool {
 /// # Errors
 /// The text is not TOML, or is not a valid scenario. The error lists all mistakes.
 pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    let mut diagnostics = Diagnostics::of_file(Path::new(file));
     let document = parse_toml(file, text)?;
-    let root = Section::new(
-        document.as_table(),
-        "the scenario",
-        0..text.lines().next().map_or(0, str::len),
-        text,
-    );
+    let root = root_of(&document, text);
 
-    let draft = draft::read(&root, &mut diagnostics);
+    // `read` reports the mistakes of the matrix.
+    let mut axes = draft::axes(&root, &mut Diagnostics::default());
+    axes.retain(|axis| overrides::is_edited_axis(&axis.name.value));
+    if axes.is_empty() {
+        return read(name, file, &root, &[]);
+    }
+    edited_axes::read(name, file, &root, &axes)
+}
+
+fn root_of<'a>(document: &'a Document<&str>, text: &'a str) -> Section<'a> {
+    let first_line = 0..text.lines().next().map_or(0, str::len);
+    Section::new(document.as_table(), "the scenario", first_line, text)
+}
+
+/// Reads the variants in which the axes of `pins` have these values.
+fn read(
+    name: &str,
+    file: &str,
+    root: &Section<'_>,
+    pins: &[(String, String)],
+) -> Result<Scenario, ScenarioError> {
+    let mut diagnostics = Diagnostics::of_file(Path::new(file));
+    let draft = draft::read(root, &mut diagnostics);
     resolve::check_axes(&draft, &mut diagnostics);
     let axes = resolve::axes(&draft);
-    let faults = faults::read(&root, &draft, &mut diagnostics);
+    let faults = faults::read(root, &draft, &mut diagnostics);
     let are_axes_known = draft.axes_are_complete && draft.workloads_are_complete;
     let known_axes = if are_axes_known { Some(axes.as_slice()) } else { None };
-    let expect = expect::read(&root, &draft, known_axes, &mut diagnostics);
+    let expect = expect::read(root, &draft, known_axes, &mut diagnostics);
 
-    let variants = resolve::variants(&draft, &axes, &faults, &expect, &mut diagnostics);
-    resolve::check_faults(&variants, &root, &mut diagnostics);
+    let variants = resolve::variants(&draft, &axes, pins, &faults, &expect, &mut diagnostics);
+    resolve::check_faults(&variants, root, &mut diagnostics);
     // After a mistake, a mirror may have defaults in place of its own properties.
     if diagnostics.is_empty() {
-        mirror::check(&variants, &root, &mut diagnostics);
+        mirror::check(&variants, root, &mut diagnostics);
     }
 
     if !diagnostics.is_empty() {
-        return Err(diagnostics.into_error(file, text));
+        return Err(diagnostics.into_error(file, root.file()));
     }
     for variant in variants.iter().filter(|variant| variant.is_calm) {
         if let Err(reason) = calm::steps(variant, draft.duration) {

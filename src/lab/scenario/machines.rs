@@ -112,7 +112,7 @@ pub(super) fn client_rack(
     Some(rack.value)
 }
 
-/// Reads the rack of each of `count` machines of one `role`.
+/// Reads the rack of each of `count` machines of one `role`. Fewer racks are used in turn.
 pub(super) fn racks(
     section: &Section<'_>,
     key: &str,
@@ -135,13 +135,17 @@ pub(super) fn racks(
             .help("it is written `rack(name)`");
     }
 
-    if texts.len() != count as usize {
-        let message =
-            format!("{} racks for {count} {role}s: each {role} needs its own entry", texts.len());
-        let help = format!("{role} 1 is in the first, and several {role}s may be in the same");
+    if texts.is_empty() || texts.len() > count as usize {
+        let message = format!("{} racks for {count} {role}s", texts.len());
+        let help = format!("name 1 to {count} racks, which the {role}s take in turn");
         diagnostics.add(&section.span_of(key), message).help(help);
     }
-    texts.into_iter().map(|text| text.value).collect()
+    texts
+        .iter()
+        .cycle()
+        .take(texts.len().max(count as usize))
+        .map(|text| text.value.clone())
+        .collect()
 }
 
 /// Reads `[[link]]` and `[[clock]]`, whose targets name machines of the draft.

@@ -11,8 +11,9 @@ use super::catalogue::{
     Absent, CLUSTER, FAULT, FORMER_METRICS, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
 };
 use super::faults::disk::SURVIVALS;
-use super::faults::{self, ActionSyntax, STOPS, entries, requests};
+use super::faults::{self, ActionSyntax, STOPS, STOPS_OF_MEMBERS, entries, requests};
 use super::hardware;
+use super::overrides::{is_edited_axis, names_of_file_keys};
 use super::vocabulary::*;
 
 pub(super) const TOPIC_NAME: &str = "^[a-zA-Z0-9._-]+$";
@@ -303,6 +304,9 @@ pub(super) fn matrix() -> Value {
     for key in &crate::SHARE_KEYS {
         insert_dotted(&mut properties, key.name, &values);
     }
+    for name in names_of_file_keys().iter().filter(|name| is_edited_axis(name)) {
+        insert_dotted(&mut properties, name, &values);
+    }
 
     for scope in Scope::ALL {
         for key in faultline_config::modelled(scope) {
@@ -313,9 +317,7 @@ pub(super) fn matrix() -> Value {
                 insert_dotted(&mut properties, &name, &values);
             }
             // An axis may name the scope of its key: `producer.compression.type`.
-            if scope != Scope::Topic {
-                insert_dotted(&mut properties, &format!("{scope}.{}", key.name), &values);
-            }
+            insert_dotted(&mut properties, &format!("{scope}.{}", key.name), &values);
         }
     }
     closed(properties)
@@ -359,7 +361,8 @@ pub(super) fn fault() -> Value {
 
     let of_disks: Vec<&str> =
         entries().filter(|entry| entry.is_of_disks()).map(|entry| entry.name).collect();
-    let of_servers: Vec<&str> = STOPS.iter().copied().filter(|name| *name != "crash").collect();
+    let of_servers: Vec<&str> =
+        STOPS.iter().copied().filter(|name| !STOPS_OF_MEMBERS.contains(name)).collect();
     let is_other = |entry: &&ActionSyntax| {
         !entry.is_of_admin() && !entry.is_of_disks() && !of_servers.contains(&entry.name)
     };

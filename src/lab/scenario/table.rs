@@ -94,12 +94,25 @@ impl<'a> Section<'a> {
     /// Reports every key that is not one of `known`.
     pub(super) fn allow(&self, known: &[&'static str], diagnostics: &mut Diagnostics) {
         for (name, item) in self.table.iter() {
-            if !known.contains(&name) {
+            if known.contains(&name) {
+                continue;
+            }
+
+            let span = self.key_span(name, item);
+            let whole_name = dotted_name(name, item);
+            if known.contains(&"config") && !faultline_config::scopes_of(&whole_name).is_empty() {
                 diagnostics
                     .add(
-                        &self.key_span(name, item),
-                        format!("unknown key `{name}` in {}", self.what),
+                        &span,
+                        format!(
+                            "`{whole_name}` is a property of Kafka, and no key of {}",
+                            self.what
+                        ),
                     )
+                    .help(format!("write `config = {{ \"{whole_name}\" = … }}`"));
+            } else {
+                diagnostics
+                    .add(&span, format!("unknown key `{name}` in {}", self.what))
                     .suggest(name, known.iter().copied());
             }
         }
@@ -494,6 +507,15 @@ pub(super) fn scalar(value: &Value) -> Option<String> {
         Value::Boolean(value) => Some(value.value().to_string()),
         Value::Float(number) => Some(number.value().to_string()),
         Value::Datetime(_) | Value::Array(_) | Value::InlineTable(_) => None,
+    }
+}
+
+/// The first whole name that begins with a key. TOML reads `max.poll.records` as nested tables.
+fn dotted_name(name: &str, item: &Item) -> String {
+    let nested = item.as_table_like().filter(|table| table.is_dotted());
+    match nested.and_then(|table| table.iter().next()) {
+        Some((inner, item)) => format!("{name}.{}", dotted_name(inner, item)),
+        None => name.to_owned(),
     }
 }
 

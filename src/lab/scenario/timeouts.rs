@@ -2,12 +2,18 @@
 
 use std::time::Duration;
 
+use faultline_config::BrokerConfig;
 use itertools::Itertools as _;
 
 use crate::{OnSendError, Variant};
 
 /// A timeout above this is treated as switched off.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// Whether a broker's session ends before its next heartbeat, so that it is fenced without a fault.
+pub fn is_session_too_short(config: &BrokerConfig) -> bool {
+    config.broker_session_timeout <= config.broker_heartbeat_interval
+}
 
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {

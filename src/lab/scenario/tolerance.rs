@@ -104,6 +104,15 @@ pub(crate) fn read(
     })
 }
 
+/// The values of `do` that are often taken for the name of their kind.
+const KINDS_OF_ACTIONS: &[(&str, FaultKind)] = &[
+    ("controlled-shutdown", FaultKind::Stop),
+    ("rolling-restart", FaultKind::Stop),
+    ("restart", FaultKind::Crash),
+    ("partition", FaultKind::PartialCut),
+    ("disk-replace", FaultKind::LostDisk),
+];
+
 fn kinds(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BTreeSet<FaultKind>> {
     let values = section.array("kinds", "a list of kinds of fault", diagnostics)?;
     if values.is_empty() {
@@ -117,11 +126,14 @@ fn kinds(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BTreeSe
         let text = element_text(value, "a kind of fault", section.file(), diagnostics)?;
         if let Ok(kind) = text.value.parse() {
             kinds.insert(kind);
-        } else {
-            diagnostics
-                .add(&text.span, format!("unknown kind of fault `{}`", text.value))
-                .suggest(&text.value, FaultKind::all().map(FaultKind::name));
+            continue;
         }
+
+        let found = diagnostics.add(&text.span, format!("unknown kind of fault `{}`", text.value));
+        match KINDS_OF_ACTIONS.iter().find(|(action, _)| *action == text.value) {
+            Some((_, kind)) => found.help(format!("this action is of the kind `{}`", kind.name())),
+            None => found.suggest(&text.value, FaultKind::all().map(FaultKind::name)),
+        };
     }
     Some(kinds)
 }

@@ -209,8 +209,10 @@ impl Timeline {
 
     /// Applies an entry of the clients' history, after the events that led to it.
     pub fn apply_operation(&mut self, operation: Operation<'_>) {
-        self.records.apply_operation(operation, self.final_read_at());
-        if operation.sends().next().is_some() || operation.polled().next().is_some() {
+        self.records.apply_operation(operation, self.final_read);
+
+        let has_records = operation.sends().next().is_some() || operation.polled().next().is_some();
+        if has_records && !self.is_in_final_read(operation.after_event) {
             self.note_work(Time::from_nanos(operation.time));
         }
     }
@@ -285,6 +287,12 @@ impl Timeline {
     /// The last time at which a workload started, or sent, read or processed a record.
     pub fn work_ended_at(&self) -> Option<Time> {
         self.worked_at
+    }
+
+    /// Whether an operation that follows this event belongs to the final read. Its time cannot
+    /// tell, because a read over links without latency takes none.
+    fn is_in_final_read(&self, after_event: usize) -> bool {
+        self.final_read.is_some_and(|began| began.event < after_event)
     }
 
     fn note_work(&mut self, at: Time) {

@@ -119,8 +119,8 @@ impl Timeline {
     }
 
     pub fn final_records(&self, history: &History, topic: &str) -> FinalRecords {
-        let from = self.final_read_at().map_or(u64::MAX, |at| at.as_nanos());
-        let polls = history.iter().filter(|event| event.kind == EventType::Ok && event.time > from);
+        let completed = history.iter().filter(|event| event.kind == EventType::Ok);
+        let polls = completed.filter(|event| self.is_in_final_read(event.after_event));
         let records =
             polls.flat_map(|event| event.polled()).filter(|(key, ..)| topic_of(key) == topic);
         records.filter_map(|(key, offset, value)| Some(((key, offset?), value.as_u64()))).collect()

@@ -370,7 +370,7 @@ impl Records {
         }
     }
 
-    pub fn apply_operation(&mut self, operation: Operation<'_>, final_read_at: Option<Time>) {
+    pub fn apply_operation(&mut self, operation: Operation<'_>, final_read: Option<Moment>) {
         let now = Moment { event: operation.after_event, at: Time::from_nanos(operation.time) };
         for sent in operation.sends() {
             match (self.row(sent.key, sent.value), outcome_of(operation)) {
@@ -387,7 +387,7 @@ impl Records {
                 {
                     row.offset = offset;
                 }
-                let is_final = final_read_at.is_some_and(|began| began < now.at);
+                let is_final = final_read.is_some_and(|began| began.event < now.event);
                 row.polled =
                     if is_final { Polled::InFinalRead } else { row.polled.max(Polled::Earlier) };
             }

@@ -43,6 +43,17 @@ impl Admission {
     }
 }
 
+/// What a rolling restart has waited for when it ended unfinished. Each names a machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RollWait {
+    /// Its interval had not passed, or `[tolerate]` did not cover its stop.
+    Turn(String),
+    Stop(String),
+    Start(String),
+    /// A server was not back in sync, or a member did not have its partitions.
+    Recovery(String),
+}
+
 /// A fault as it really happened.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FiredFault {

@@ -148,7 +148,7 @@ impl Conclusion {
             is_falsely_calm,
             unnamed_defects,
             broken_rule: broken_rule(facts, &expectations).cloned(),
-            warning: late_faults.map(|late| late.warning),
+            warning: warning(facts, late_faults),
             note: note_on_deleted(&facts.figures, &expectations),
             expectations,
         }
@@ -311,6 +311,27 @@ impl Facts<'_> {
     fn results(&self) -> impl Iterator<Item = &ResultReport> {
         self.applications.iter().flat_map(|application| &application.results)
     }
+}
+
+/// Names the faults that have waited for `[tolerate]`, and those that came too late.
+fn warning(facts: &Facts<'_>, late_faults: Option<LateFaults>) -> Option<Text> {
+    let mut numbers = Vec::new();
+    let mut times = Vec::new();
+    for (fault, number) in facts.faults.iter().zip(1..) {
+        if let Some(at_ms) = fault.postponed_to() {
+            numbers.push(format!("{number}"));
+            times.push(seconds(at_ms));
+        }
+    }
+
+    let late = late_faults.map(|late| late.warning);
+    if numbers.is_empty() {
+        return late;
+    }
+
+    let postponed = Text::say("postponed-faults", json!({ "numbers": numbers, "times": times }));
+    let Some(late) = late else { return Some(postponed) };
+    Some(Text::new(|language| format!("{}; {}", postponed.get(language), late.get(language))))
 }
 
 /// The faults that began when no client had anything left to do. They can destroy records, but

@@ -215,6 +215,10 @@ impl ExpectationReport {
             Check::Failed
         } else if actual > 0 && !compare.holds(u64::MAX, value) && has_not_ended(facts, figure) {
             Check::Unchecked(Obstacle::NeverEnded)
+        } else if let Some(records) = unread_waits(figures, view, figure)
+            && !compare.holds(u64::MAX, value)
+        {
+            Check::Unchecked(Obstacle::Unreadable(records))
         } else if limits_polls && has_share_group {
             Check::Unchecked(Obstacle::ShareGroupUnseen)
         } else if are_faults_too_late && figure.is_some_and(|it| is_of_service(figures, it)) {
@@ -369,11 +373,21 @@ fn unread_records(figures: &Figures, view: View, figure: Option<Figure>) -> u64 
     let counts = counts_in(figures, view);
     match figure {
         _ if view == View::TARGET => 0,
-        Some(Figure::Lost) => counts.unreadable,
+        // These count only records that the final read has shown to be there, or to be gone.
+        Some(Figure::Lost | Figure::Unprocessed | Figure::Skipped | Figure::Redundant) => {
+            counts.unreadable
+        }
         // Only a read shows that a record is in the log twice.
         Some(Figure::Duplicated | Figure::Repeated) => counts.unreadable + counts.deleted_unread,
         _ => 0,
     }
+}
+
+/// The unreadable records, if a figure is the longest wait of a record. It leaves theirs out.
+fn unread_waits(figures: &Figures, view: View, figure: Option<Figure>) -> Option<u64> {
+    let is_wait = matches!(figure?, Figure::ProcessingDelay | Figure::Late | Figure::ReadDelay);
+    let records = counts_in(figures, view).unreadable;
+    if is_wait && view != View::TARGET && records > 0 { Some(records) } else { None }
 }
 
 /// Whether a figure is a time that would have grown, if the run had waited longer for progress.

@@ -6,6 +6,8 @@ use faultline_scenario::{Fault, Variant};
 use faultline_statement::words::{Language, Text};
 use faultline_timeline::End;
 use faultline_timeline::retention::Subject;
+use faultline_trace::outcome::RollWait;
+use faultline_trace::{broker_of, is_controller};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde::Serialize;
@@ -91,6 +93,9 @@ pub struct FaultReport {
     /// Set if the budget of `[tolerate]` did not cover it when it was due.
     #[serde(skip)]
     pub held_back: Option<Admission>,
+    /// Set if it is a rolling restart that has not reached its end.
+    #[serde(skip)]
+    pub unfinished: Option<RollWait>,
     /// Line in the scenario file, 0 for a generated one.
     pub line: usize,
     /// The fault with the machines that it has hit.
@@ -111,6 +116,7 @@ impl FaultReport {
                 resolved: fired.map(|fired| fired.resolved.join(", ")).unwrap_or_default(),
                 refused: fired.and_then(|fired| fired.refused.clone()),
                 held_back: outcome.admissions.get(&index).copied().filter(|it| !it.is_on_time()),
+                unfinished: outcome.unfinished_rolls.get(&index).cloned(),
                 line: fault.line,
                 pinned: outcome.pinned.get(&index).unwrap_or(fault).clone(),
             });
@@ -123,17 +129,36 @@ impl FaultReport {
         faultline_explain::faults::in_words(&self.pinned, language)
     }
 
+    /// The time at which it began, if `[tolerate]` had made it wait.
+    pub(crate) fn postponed_to(&self) -> Option<u64> {
+        Some(self.held_back?.admitted_at?.as_millis() as u64)
+    }
+
+    fn unfinished_roll(&self, wait: &RollWait) -> Text {
+        let is_server = |machine: &str| broker_of(machine).is_some() || is_controller(machine);
+        let (step, machine) = match wait {
+            RollWait::Turn(machine) => ("turn", machine),
+            RollWait::Stop(machine) => ("stop", machine),
+            RollWait::Start(machine) => ("start", machine),
+            RollWait::Recovery(machine) if is_server(machine) => ("sync", machine),
+            RollWait::Recovery(machine) => ("partitions", machine),
+        };
+        let time = self.ended_ms.map(faultline_timeline::seconds);
+        Text::say("fault-roll-unfinished", json!({ "step": step, "name": machine, "time": time }))
+    }
+
     /// Says why the fault with this number did not happen as written, if it did not.
     pub(crate) fn problem(&self, number: usize) -> Option<Text> {
-        let time = |at: std::time::Duration| faultline_timeline::seconds(at.as_millis() as u64);
-        let went_wrong = match (&self.refused, self.held_back) {
-            (Some(error), _) => Text::say("fault-refused", json!({ "error": error })),
-            (None, Some(Admission { due_at, admitted_at: Some(at) })) => {
-                Text::say("fault-postponed", json!({ "due": time(due_at), "begun": time(at) }))
-            }
-            (None, Some(_)) => Text::plain("fault-not-tolerated"),
-            (None, None) if self.at_ms.is_none() => Text::plain("fault-without-effect"),
-            (None, None) => return None,
+        let went_wrong = if let Some(error) = &self.refused {
+            Text::say("fault-refused", json!({ "error": error }))
+        } else if let Some(wait) = &self.unfinished {
+            self.unfinished_roll(wait)
+        } else if self.held_back.is_some_and(|admission| admission.admitted_at.is_none()) {
+            Text::plain("fault-not-tolerated")
+        } else if self.at_ms.is_none() {
+            Text::plain("fault-without-effect")
+        } else {
+            return None;
         };
 
         let what = format!("{} {}", self.action, self.target);

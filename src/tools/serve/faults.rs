@@ -253,6 +253,7 @@ fn check(fault: &Fault) -> Result<(), &'static str> {
             ProcessAction::ChangeAddress
             | ProcessAction::ChangeId { .. }
             | ProcessAction::Failover(_)
+            | ProcessAction::RollingRestart(_)
             | ProcessAction::SlowCpu { .. }
             | ProcessAction::SlowDrain { .. }
             | ProcessAction::ProcessingFails { .. },

@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use faultline_experiment::{Budget, find_causes, with_overrides};
+use faultline_experiment::{Budget, find_causes};
 use faultline_report::{Harm, JudgedRun, Mode, Occurrence};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::with_overrides;
 use faultline_statement::words::Language;
 use faultline_testkit::{sample, sample_size};
 use itertools::Itertools as _;

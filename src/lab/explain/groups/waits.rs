@@ -281,7 +281,16 @@ impl Story<'_, '_> {
             removal(what, member) == Some(SessionExpired)
         })?;
 
-        let mode = match run.death(member, at, expiry) {
+        let death = run.death(member, at, expiry);
+        if let Some(thrown) = death.and_then(|ended| run.cause_of(ended))
+            && matches!(run.trace[thrown].what, TraceKind::ReadFailed { lacks_position: true, .. })
+        {
+            // The end of its session would not help, because its successor fails in the same way.
+            self.follow(thrown);
+            return Some(Mode::NoResetPolicy);
+        }
+
+        let mode = match death {
             Some(ended) => self.decide(ended, Mode::DeadMember)?,
             None if run.is_held_up(member, now) => {
                 self.note_hold(member, now);

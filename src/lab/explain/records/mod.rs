@@ -238,7 +238,7 @@ impl Story<'_, '_> {
                 && *run.machine(*at) == *FINAL_READER
         };
         let end = run.outcome.timeline.final_read_at()?;
-        match run.partition_events(partition, run.after(end)..usize::MAX).find(is_corrupt_read) {
+        match run.partition_events(partition, 0..usize::MAX).find(is_corrupt_read) {
             Some((at, _)) if run.state(partition, at)?.leader.is_some() => {
                 self.decide(at, Mode::CorruptRecord)
             }

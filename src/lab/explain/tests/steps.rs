@@ -154,6 +154,7 @@ impl ScriptedRun {
             faults: Vec::new(),
             pinned: BTreeMap::new(),
             admissions: BTreeMap::new(),
+            unfinished_rolls: BTreeMap::new(),
             holds: Vec::new(),
             disk_use: Default::default(),
             digest: 0,

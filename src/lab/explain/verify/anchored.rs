@@ -131,8 +131,12 @@ impl Verifier<'_> {
     fn is_fault_start(&self, at: usize, index: usize, targets: &[String], fact: &Fact) -> bool {
         let Fact::Fault { fault, action, machines, until_ms } = fact else { return false };
 
-        let end = self.after(at).find(|event| match event.what {
-            TraceKind::FaultEnded { index: ended, .. } => ended == index,
+        let pinned = self.outcome.pinned.get(&index);
+        let has_turns = pinned.is_some_and(|pinned| pinned.action.roll().is_some());
+        let end = self.after(at).find(|event| match &event.what {
+            TraceKind::FaultEnded { index: ended, targets: of_end } => {
+                *ended == index && (!has_turns || of_end == targets)
+            }
             _ => false,
         });
         let start_ms = self.ms(self.trace[at].at);
@@ -144,7 +148,6 @@ impl Verifier<'_> {
         };
         let mut named =
             ["from", "to"].into_iter().filter_map(|side| action[side].as_array()).flatten();
-        let pinned = self.outcome.pinned.get(&index);
 
         *fault == index + 1
             && pinned.is_some_and(|pinned| fields_of_start(pinned, machines) == *action)

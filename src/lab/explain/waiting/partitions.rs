@@ -6,10 +6,11 @@ use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, LogEvent, Observation, QuorumEvent,
 };
 use faultline_protocol::{BrokerId, Offset, topic_of};
+use faultline_scenario::{Target, is_session_too_short, topology};
 use faultline_statement::{Fact, Mode, Role};
 use faultline_timeline::leaders::Leadership;
 use faultline_timeline::logs::{Change, Holding, holders};
-use faultline_trace::{DecisionReason, TraceKind, is_controller};
+use faultline_trace::{DecisionReason, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -55,13 +56,20 @@ impl Run<'_> {
     }
 
     fn controllers(&self) -> Vec<Name> {
-        self.lives.keys().copied().filter(|machine| is_controller(machine)).sorted().collect()
+        let names = topology::names(&Target::Controllers, self.variant);
+        names.iter().map(|name| Name::of(name)).collect()
     }
 
-    /// Whether the run has controllers, and none of them is active at one moment.
+    /// Whether the trace shows of each controller that it is not active at one moment.
     pub(super) fn lacks_controller(&self, now: Time) -> bool {
         let controllers = self.controllers();
-        !controllers.is_empty() && !controllers.iter().any(|it| self.is_active_controller(*it, now))
+
+        // A trace without any election does not say who is active.
+        let was_elected = |it: &Name| self.first_event(*it, ALL, is_election).is_some();
+        if controllers.len() > 1 && !controllers.iter().any(was_elected) {
+            return false;
+        }
+        !controllers.iter().any(|it| self.is_active_controller(*it, now))
     }
 
     fn is_active_controller(&self, machine: Name, now: Time) -> bool {
@@ -96,7 +104,16 @@ impl Run<'_> {
         if self.outcome.state.is_real {
             return self.is_fenced_unasked(leader, next);
         }
-        let Some(cause) = self.cause_of(next.from.event) else { return false };
+        self.follows_expired_session(next.from.event)
+    }
+
+    /// Whether a change of a partition comes from a session that no heartbeat could have saved.
+    fn is_fenced_by_settings(&self, change: usize) -> bool {
+        is_session_too_short(&self.variant.cluster.config) && self.follows_expired_session(change)
+    }
+
+    fn follows_expired_session(&self, change: usize) -> bool {
+        let Some(cause) = self.cause_of(change) else { return false };
         let decision = &self.trace[cause].what;
         matches!(decision, TraceKind::Decided { reason: DecisionReason::SessionExpired, .. })
     }
@@ -213,6 +230,10 @@ impl Run<'_> {
     }
 }
 
+fn is_election(what: &TraceKind) -> bool {
+    matches!(what, TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })))
+}
+
 fn is_recovery(what: &TraceKind) -> bool {
     matches!(what, TraceKind::Observed(Observation::Broker(BrokerEvent::Recovering { .. })))
 }
@@ -255,6 +276,9 @@ impl Story<'_, '_> {
                 _ if run.lacks_controller(now) => {
                     self.note_controllers(now);
                     Some(Mode::NoController)
+                }
+                Some(next) if stop.is_none() && run.is_fenced_by_settings(next.from.event) => {
+                    self.decide_short_session(next.from.event)
                 }
                 Some(next) => {
                     if is_fenced {
@@ -304,6 +328,10 @@ impl Story<'_, '_> {
             return self.decide(change, Mode::TopicMissing);
         }
 
+        if run.is_fenced_by_settings(change) {
+            return self.decide_short_session(change);
+        }
+
         let has_returned = state.replicas.iter().any(|it| {
             run.lives(host(*it), at)
                 .next()
@@ -323,6 +351,12 @@ impl Story<'_, '_> {
         }
         let mode = self.decide_failed_disk(&state.replicas, at).unwrap_or(Mode::OfflinePartition);
         self.decide(change, mode)
+    }
+
+    fn decide_short_session(&mut self, change: usize) -> Option<Mode> {
+        self.note_setting(Owner::Cluster, "broker.session.timeout.ms", change);
+        self.note_setting(Owner::Cluster, "broker.heartbeat.interval.ms", change);
+        self.decide(change, Mode::SessionTooShort)
     }
 
     /// Adds the first start of a replica after an event, and its log recovery if that has kept the

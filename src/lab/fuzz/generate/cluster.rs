@@ -248,7 +248,11 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     let (flush, segment) = match shape.profile {
         Profile::Replication | Profile::Share | Profile::Groups => (20, 10),
         Profile::Storage => (40, 60),
-        Profile::Transactions | Profile::All | Profile::Calm | Profile::Mirror => (30, 30),
+        Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Production
+        | Profile::Mirror => (30, 30),
     };
 
     // All topics share this setting, so it must not exceed the smallest replication factor.
@@ -372,6 +376,7 @@ pub(super) fn topics(profile: Profile, brokers: u32) -> BoxedStrategy<Vec<Topic>
         | Profile::Transactions
         | Profile::All
         | Profile::Calm
+        | Profile::Production
         | Profile::Mirror => prop_oneof![8 => Just(replicas), 1 => 1..=replicas].boxed(),
     };
 
@@ -386,6 +391,7 @@ pub(super) fn topics(profile: Profile, brokers: u32) -> BoxedStrategy<Vec<Topic>
             | Profile::Transactions
             | Profile::All
             | Profile::Calm
+            | Profile::Production
             | Profile::Mirror => prop_oneof![7 => Just(1), 2 => Just(2), 1 => Just(4)].boxed(),
         };
         (factor.clone(), partitions).prop_map(move |(replication_factor, partitions)| Topic {

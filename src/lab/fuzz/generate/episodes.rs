@@ -51,6 +51,7 @@ pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option
         | Profile::Transactions
         | Profile::All
         | Profile::Calm
+        | Profile::Production
         | Profile::Mirror => {
             vec![Return, Return, ThereAndBack, Succession, SwitchedOff]
         }

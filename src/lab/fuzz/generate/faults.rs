@@ -154,7 +154,11 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
     let breaking_percent = match profile {
         Profile::Replication | Profile::Share | Profile::Mirror => 0,
         Profile::Storage => 60,
-        Profile::Groups | Profile::Transactions | Profile::All | Profile::Calm => 25,
+        Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Production => 25,
     };
 
     // `__consumer_offsets` is compacted too.
@@ -176,9 +180,11 @@ fn common_kinds(profile: Profile, compacts: bool) -> Vec<Kind> {
     let kinds = match profile {
         Profile::Replication | Profile::Share => Kind::REPLICATION.to_vec(),
         Profile::Storage => Kind::STORAGE.to_vec(),
-        Profile::Groups | Profile::Transactions | Profile::All | Profile::Calm => {
-            with_operators(Kind::AlterConfig)
-        }
+        Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Production => with_operators(Kind::AlterConfig),
         Profile::Mirror => with_operators(Kind::DeleteRecords),
     };
     kinds.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect()

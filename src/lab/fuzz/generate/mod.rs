@@ -20,6 +20,7 @@ mod cluster;
 mod commands;
 mod controllers;
 mod corners;
+mod dice;
 mod disks;
 mod draft;
 mod episodes;
@@ -30,6 +31,7 @@ mod limits;
 mod mirror;
 mod moments;
 mod operations;
+mod production;
 mod quiet;
 mod quorum;
 mod reassignments;
@@ -146,6 +148,10 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
         return Scenario { seed, ..draw(&calm::scenarios(), Profile::Calm, seed) };
     }
 
+    if profile == Profile::Production {
+        return Scenario { seed, ..draw(&production::scenarios(), profile, seed) };
+    }
+
     let (shape, original) = original(profile, seed % VARIATION);
     if seed < VARIATION {
         return original;
@@ -160,7 +166,7 @@ pub fn is_calm(profile: Profile, seed: u64) -> bool {
 
 /// Whether the run of a seed can have variations.
 pub fn can_vary(profile: Profile, seed: u64) -> bool {
-    seed < VARIATION && !is_calm(profile, seed)
+    seed < VARIATION && !is_calm(profile, seed) && profile != Profile::Production
 }
 
 /// Draws a scenario with the planned features of its seed. A detail can defeat a feature, as when
@@ -216,6 +222,7 @@ pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
         .boxed();
     match profile {
         Profile::Calm => calm::scenarios(),
+        Profile::Production => production::scenarios(),
         Profile::All => prop_oneof![7 => storms, 3 => calm::scenarios()].boxed(),
         _ => storms,
     }
@@ -409,7 +416,7 @@ fn brokers(profile: Profile, features: Features) -> impl Strategy<Value = u32> {
         }
         Profile::Mirror => select(&[1, 2, 2, 3][..]).boxed(),
         Profile::Storage => prop_oneof![6 => Just(3), 2 => Just(1), 2 => Just(2)].boxed(),
-        Profile::Transactions | Profile::All | Profile::Calm => {
+        Profile::Transactions | Profile::All | Profile::Calm | Profile::Production => {
             prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)]
                 .boxed()
         }

@@ -64,6 +64,7 @@ pub(super) fn producer(
         | Profile::Transactions
         | Profile::All
         | Profile::Calm
+        | Profile::Production
         | Profile::Mirror => prop_oneof![14 => Just("all"), 4 => Just("1"), 1 => Just("0")].boxed(),
     };
 
@@ -91,9 +92,11 @@ pub(super) fn producer(
 
     let start = prop_oneof![5 => Just(0), 1 => 0..5_000_u64].prop_map(Duration::from_millis);
     let idempotence = match shape.profile {
-        Profile::Transactions | Profile::All | Profile::Calm | Profile::Mirror => {
-            prop_oneof![2 => Just(true), 1 => Just(false)].boxed()
-        }
+        Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Production
+        | Profile::Mirror => prop_oneof![2 => Just(true), 1 => Just(false)].boxed(),
         // The bugs that these profiles look for show more often without idempotence.
         Profile::Storage | Profile::Replication | Profile::Share | Profile::Groups => {
             Just(false).boxed()
@@ -196,9 +199,11 @@ pub(super) fn past(workloads: &[Workload], records: u64) -> Option<Workload> {
 /// their number.
 pub(super) fn thinning(profile: Profile) -> BoxedStrategy<u64> {
     match profile {
-        Profile::Groups | Profile::Transactions | Profile::All | Profile::Calm => {
-            select(&[1, 3, 5, 8][..]).boxed()
-        }
+        Profile::Groups
+        | Profile::Transactions
+        | Profile::All
+        | Profile::Calm
+        | Profile::Production => select(&[1, 3, 5, 8][..]).boxed(),
         // Each record is written twice.
         Profile::Mirror => select(&[3, 5, 8, 12][..]).boxed(),
         // The races that these profiles look for need records in flight.

@@ -38,7 +38,10 @@ pub struct Quorum {
     /// The log ends on the replaced disks. A leader may still receive a fetch that confirms
     /// such a log.
     pub(super) replaced: BTreeMap<Name, (LeaderEpoch, Offset)>,
-    /// The loss of the metadata's only copy. No guarantee holds after it.
+    /// The controllers that have got an empty disk, each with the end of the committed metadata
+    /// that it has not copied since.
+    emptied: BTreeMap<Name, Offset>,
+    /// The loss of the metadata on a majority of the voters. No guarantee holds after it.
     pub(crate) loss: Option<Allowance>,
     /// The controllers whose last commit had been reported before.
     repeating: BTreeSet<Name>,
@@ -131,6 +134,10 @@ impl Quorum {
         epoch: LeaderEpoch,
         as_leader: bool,
     ) -> Option<Breach> {
+        if self.emptied.get(&controller).is_some_and(|end| offset + 1 >= *end) {
+            self.emptied.remove(&controller);
+        }
+
         let known = self.committed.insert(offset, epoch);
         if known == Some(epoch) {
             self.repeating.insert(controller);
@@ -159,12 +166,16 @@ impl Quorum {
 }
 
 impl ClusterState {
-    /// Notes that a controller has got an empty disk. The only voter then starts a new cluster.
-    /// That excuses nothing in a run that has already shown a bug.
+    /// Notes that a controller has got an empty disk. A majority of such voters starts a new
+    /// cluster. That excuses nothing in a run that has already shown a bug.
     pub fn controller_lost_its_disk(&mut self, machine: Name) {
-        let is_only_voter = self.quorum.voters == 1
-            || self.quorum.named.get(&machine).is_some_and(|voters| *voters == [machine]);
-        if is_only_voter && !self.violations.iter().any(|violation| violation.ruling.is_bug()) {
+        let Quorum { voters, named, committed, emptied, .. } = &mut self.quorum;
+        let end = committed.last_key_value().map_or(Offset::ZERO, |(last, _)| *last + 1);
+        emptied.insert(machine, end);
+
+        let is_only_voter = named.get(&machine).is_some_and(|voters| *voters == [machine]);
+        let is_lost = is_only_voter || emptied.len() > *voters / 2;
+        if is_lost && !self.violations.iter().any(|violation| violation.ruling.is_bug()) {
             self.quorum.loss.get_or_insert(Allowance::of_event(self.now, Cause::MetadataLost));
         }
     }

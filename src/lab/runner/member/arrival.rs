@@ -17,6 +17,9 @@ impl MemberProcess {
             self.life.note_readiness(now, self.can_read(), self.consumer.assignment());
         }
 
+        self.life
+            .note_presence(now, || if self.can_read() { Some(self.owned.len()) } else { None });
+
         let mut state = self.recorder.state();
         let Some(arrival) = state.roster.arrivals.get_mut(&self.spec.name) else { return };
         arrival.has_joined |= self.consumer.generation() >= 0;

@@ -114,7 +114,7 @@ impl MemberProcess {
         let thrown =
             trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
         let mut of_group = self.consumer.take_group_errors();
-        if let Some(error) = thrown {
+        if let Some(error) = thrown.error {
             of_group.push(GroupError(error));
         }
         if of_group.contains(&GroupError(ErrorCode::GroupMaxSizeReached))
@@ -134,8 +134,9 @@ impl MemberProcess {
         }
 
         // `poll` throws these errors, and the application does not catch them.
-        if !of_group.is_empty() && !self.life.is_down() {
-            self.thrown = Some(first_error);
+        let cause = if of_group.is_empty() { thrown.without_position } else { Some(first_error) };
+        if cause.is_some() && !self.life.is_down() {
+            self.thrown = cause;
             self.throw(now);
         }
     }

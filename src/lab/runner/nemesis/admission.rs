@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_protocol::BrokerId;
-use faultline_scenario::{FaultKind, Timeouts, Variant};
+use faultline_scenario::{Fault, FaultKind, Target, Timeouts, Variant};
 use faultline_trace::broker_of;
 use faultline_trace::outcome::Admission;
 use faultline_world::Time;
 
 use super::budget::{Budget, Impairment, delay_of};
-use super::schedule::{FaultState, Turn};
+use super::schedule::{FaultState, ScheduledFault, Turn};
 use super::{ClusterView as _, Nemesis};
 
 /// A waiting fault is checked again at each multiple of this, so that its start is a round number
@@ -61,8 +61,14 @@ impl Admissions {
 impl Nemesis {
     /// Decides whether a fault that is due may begin, and records how long it has waited.
     pub(super) fn admit(&mut self, index: usize, now: Time) -> Turn {
+        // A rolling restart asks for each of its machines instead.
+        let fault = &self.schedule.entries[index].fault;
+        if fault.action.roll().is_some() {
+            return Turn::Now;
+        }
+
         let Some(mut admissions) = self.admissions.take() else { return Turn::Now };
-        let turn = self.decide(&mut admissions, index, now);
+        let turn = self.decide(&mut admissions, index, fault, now);
         self.admissions = Some(admissions);
 
         let elapsed = now.since(self.started_at);
@@ -75,9 +81,19 @@ impl Nemesis {
         turn
     }
 
-    fn decide(&self, admissions: &mut Admissions, index: usize, now: Time) -> Turn {
+    /// Decides whether the rolling restart `index` may stop its next machine.
+    pub(super) fn admit_turn(&mut self, index: usize, machine: &str, now: Time) -> Turn {
+        let Some(mut admissions) = self.admissions.take() else { return Turn::Now };
+
+        let target = Some(Target::Fixed(vec![machine.to_owned()]));
+        let stop = Fault { target, ..self.schedule.entries[index].fault.clone() };
+        let turn = self.decide(&mut admissions, index, &stop, now);
+        self.admissions = Some(admissions);
+        turn
+    }
+
+    fn decide(&self, admissions: &mut Admissions, index: usize, fault: &Fault, now: Time) -> Turn {
         let budget = &admissions.budget;
-        let fault = &self.schedule.entries[index].fault;
         let own =
             budget.impairments(fault, admissions.kinds[index], &|target| self.resolve(target));
         if own.is_empty() {
@@ -109,8 +125,12 @@ impl Nemesis {
     }
 
     fn is_hopeless(&self, admissions: &Admissions, now: Time) -> bool {
-        let mut entries = self.schedule.entries.iter();
-        if entries.any(|entry| !entry.is_waiting() && entry.is_timed()) {
+        // A rolling restart that waits for the budget itself gives no hope.
+        let will_end = |(other, entry): (usize, &ScheduledFault)| {
+            let is_roll = entry.fault.action.roll().is_some();
+            !entry.is_waiting() && entry.is_timed() && (!is_roll || self.is_in_turn(other))
+        };
+        if self.schedule.entries.iter().enumerate().any(will_end) {
             return false;
         }
 

@@ -22,7 +22,25 @@ impl Nemesis {
         {
             return None;
         }
-        Some(Crash { fault: index, restarts: fault.duration.is_some() })
+        Some(Crash { fault: index, restarts: fault.duration.is_some(), is_orderly: false })
+    }
+
+    /// Whether a machine runs one of our own members of a group.
+    pub(super) fn is_member(&self, machine: &str) -> bool {
+        self.schedule.members.iter().any(|(member, _)| member == machine)
+            && self.cluster.recorder.state().crashes.has_client(Name::of(machine))
+    }
+
+    /// The acting fault, if it stops or restarts the application of a member.
+    fn stop_of_member(&self, machine: &str) -> Option<Crash> {
+        let index = self.schedule.acting?;
+        let fault = &self.schedule.entries.get(index)?.fault;
+        if matches!(fault.target, Some(Target::Rack(_))) || !self.is_member(machine) {
+            return None;
+        }
+
+        let restarts = fault.duration.is_some() || fault.action.roll().is_some();
+        Some(Crash { fault: index, restarts, is_orderly: true })
     }
 
     /// Makes a client take a step, in which it notices that a crash has begun or ended. This also
@@ -57,6 +75,16 @@ impl Machines for Nemesis {
         self.boot(machine);
     }
 
+    fn restart(&mut self, machine: &str) {
+        if let Some(Crash { fault, .. }) = self.stop_of_member(machine) {
+            self.cluster.recorder.state().crashes.restart(Name::of(machine), fault);
+            self.wake(machine);
+            return;
+        }
+        self.kill(machine);
+        self.start(machine);
+    }
+
     fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>) {
         self.cluster.reconfigure(machine, config);
     }
@@ -82,6 +110,11 @@ impl Machines for Nemesis {
     }
 
     fn shut_down(&mut self, machine: &str) {
+        if let Some(stop) = self.stop_of_member(machine) {
+            self.cluster.recorder.state().crashes.begin(Name::of(machine), stop);
+            self.cluster.testbed.terminate(machine);
+            return;
+        }
         if self.is_in_broker(machine) {
             return;
         }
@@ -94,6 +127,11 @@ impl Machines for Nemesis {
     }
 
     fn start_after_shutdown(&mut self, machine: &str) {
+        if let Some(stop) = self.stop_of_member(machine) {
+            self.cluster.recorder.state().crashes.end(Name::of(machine), stop.fault);
+            self.cluster.testbed.terminate(machine);
+            return;
+        }
         if self.is_in_broker(machine) {
             return;
         }

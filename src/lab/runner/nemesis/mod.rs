@@ -14,6 +14,7 @@ mod holds;
 mod links;
 mod messages;
 mod remote;
+mod roll;
 mod schedule;
 mod view;
 
@@ -37,6 +38,7 @@ pub(crate) use self::holds::Holds;
 pub use self::links::LinkFaults;
 pub(crate) use self::messages::needs_frame_reader;
 pub use self::messages::{FRAME_READER, TCP_OPEN};
+use self::roll::Rolling;
 use self::schedule::FaultState;
 pub use self::schedule::{Injector, Schedule, ScheduledFault, Turn};
 pub use self::view::{ClusterView, Roles};
@@ -72,6 +74,8 @@ pub(crate) struct Nemesis {
     restarts: Vec<(String, Option<usize>)>,
     /// Controllers of combined nodes that were asked to stop after their broker.
     stopping_controllers: BTreeSet<String>,
+    /// The rolling restarts that are under way, by the index of their fault.
+    rolls: BTreeMap<usize, Rolling>,
     /// The target of a mirror, as a nemesis without faults. It resolves the roles there.
     pub remote: Option<Box<Nemesis>>,
 }
@@ -141,6 +145,7 @@ impl Nemesis {
             shutting_down: Vec::new(),
             restarts: Vec::new(),
             stopping_controllers: BTreeSet::new(),
+            rolls: BTreeMap::new(),
             remote: None,
         }
     }
@@ -155,6 +160,12 @@ impl Nemesis {
         self.note_disk_hits();
         self.note_confirmations();
         self.advance(now);
+
+        // The end of a roll may be the condition of another fault.
+        if !self.rolls.is_empty() {
+            self.advance_rolls(now);
+            self.advance(now);
+        }
     }
 
     fn note_confirmations(&self) {
@@ -168,7 +179,13 @@ impl Nemesis {
 
     /// Whether nothing is left that starts or ends by the clock.
     pub fn is_idle(&self) -> bool {
-        self.restarts.is_empty() && !self.schedule.entries.iter().any(ScheduledFault::is_timed)
+        // A fault without an end, such as a pause, can keep a process from ever shutting down.
+        let is_held = |machine: &String| {
+            let mut entries = self.schedule.entries.iter();
+            entries.any(|it| it.state == FaultState::Started(None) && it.resolved.contains(machine))
+        };
+        self.restarts.iter().all(|(machine, _)| is_held(machine))
+            && !self.schedule.entries.iter().any(ScheduledFault::is_timed)
     }
 
     /// The schedule has nothing left to begin or to end.
@@ -411,13 +428,20 @@ impl Injector for Nemesis {
     }
 
     fn on_start(&mut self, index: usize, now: Time, places: &[String]) {
+        let roll = self.schedule.entries[index].fault.action.roll();
+        if let Some(pace) = roll {
+            self.begin_roll(index, pace, places, now);
+        }
+
         self.note_on_target(now, places, |targets| TraceKind::FaultStarted { index, targets });
         let mut pinned = self.schedule.entries[index].fault.clone();
         pinned.each_target(&mut |target| *target = Target::Fixed(self.resolve(target)));
 
         let mut state = self.cluster.recorder.state();
         state.pinned.insert(index, pinned);
-        state.push(now, "lab", TraceKind::FaultStarted { index, targets: places.to_vec() });
+        if roll.is_none() {
+            state.push(now, "lab", TraceKind::FaultStarted { index, targets: places.to_vec() });
+        }
 
         let at = self.scenario_time(now);
         if messages::message_fault(&self.schedule.entries[index].fault.action).is_some() {
@@ -441,10 +465,19 @@ impl Injector for Nemesis {
             admissions.note_end(index, now);
         }
 
-        let targets = self.schedule.entries[index].resolved.clone();
-        self.note_on_target(now, &targets, |targets| TraceKind::FaultEnded { index, targets });
+        if self.schedule.entries[index].fault.action.roll().is_some() {
+            self.end_roll(index, now);
+        } else {
+            let targets = self.schedule.entries[index].resolved.clone();
+            self.note_on_target(now, &targets, |targets| TraceKind::FaultEnded { index, targets });
+            self.cluster.recorder.state().push(
+                now,
+                "lab",
+                TraceKind::FaultEnded { index, targets },
+            );
+        }
+
         let mut state = self.cluster.recorder.state();
-        state.push(now, "lab", TraceKind::FaultEnded { index, targets });
         if let Some(fired) = state.faults.iter_mut().find(|fired| fired.index == index) {
             fired.ended_at = Some(self.scenario_time(now));
         }

@@ -41,6 +41,8 @@ pub struct ScheduledFault {
     links: Vec<Link>,
     /// Set while a fault with a cycle runs.
     next_switch: Option<Switch>,
+    /// Set while a rolling restart runs.
+    pub(super) next_look: Option<Time>,
     /// The start of a disk fault that has had no effect yet, in the scenario's time.
     pub(super) idle_since: Option<Time>,
 }
@@ -84,6 +86,7 @@ impl ScheduledFault {
             resolved: Vec::new(),
             links: Vec::new(),
             next_switch: None,
+            next_look: None,
             idle_since: None,
         }
     }
@@ -108,7 +111,7 @@ impl ScheduledFault {
         match (self.state, &self.fault.when) {
             (FaultState::Waiting, When::At(after)) => Some(origin + *after),
             (FaultState::Armed(at), _) => Some(at),
-            (FaultState::Started(until), _) => until,
+            (FaultState::Started(until), _) => until.or(self.next_look),
             (FaultState::Waiting, When::Condition(_)) | (FaultState::Ended, _) => None,
         }
     }
@@ -265,7 +268,7 @@ fn begin(injector: &mut impl Injector, index: usize, now: Time) {
     } else {
         set_active(injector, index, true);
     }
-    if fault.duration.is_none() && !fault.action.lasts() {
+    if fault.duration.is_none() && !fault.action.lasts() && fault.action.roll().is_none() {
         injector.finish(index, now);
     }
 }

@@ -114,6 +114,7 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
         faults: state.faults,
         pinned: state.pinned,
         admissions: state.admissions,
+        unfinished_rolls: state.unfinished_rolls,
         disk_use: state.disk_use,
         violations,
         state: Arc::new(state.cluster),

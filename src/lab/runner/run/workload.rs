@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, ProducerConfig};
 use faultline_protocol::rpc::idle_limit;
-use faultline_scenario::{Fault, Role, Variant, When, Workload};
+use faultline_scenario::{Fault, Role, Variant, When, Workload, topology};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use kafka_protocol::messages::TopicName;
@@ -26,7 +26,11 @@ pub fn scheduled_length(variant: &Variant) -> Duration {
 
     // Faults can wait for each other, so their times add up.
     let mut of_faults = Duration::ZERO;
-    for Fault { when, after, duration, leeway, .. } in &variant.faults {
+    for Fault { when, after, action, target, duration, leeway, .. } in &variant.faults {
+        if let Some((roll, target)) = action.roll().zip(target.as_ref()) {
+            let machines = topology::names(target, variant).len() as u32;
+            of_faults += roll.interval.unwrap_or_default().max(roll.down) * machines;
+        }
         if let When::At(at) = when {
             latest_start = latest_start.max(*at);
         }

@@ -4,7 +4,7 @@ use faultline_client::{Attempt, ClientError, ConsumerError, PositionReset, Recor
 use faultline_judge::reference::Sight;
 use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Placement};
-use faultline_trace::{MemberEvent, MirrorEvent, TraceKind};
+use faultline_trace::{Because, MemberEvent, MirrorEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use smallvec::SmallVec;
@@ -61,14 +61,22 @@ pub(crate) fn trace_of(attempt: Attempt, value_of: impl Fn(RecordId) -> Option<u
     }
 }
 
-/// Records the consumer's position resets and errors in the trace. Returns an error of a broker
-/// that `poll` throws. A group member records that error itself, because it ends the application.
+/// The exceptions of `poll` that end the application of a group's member.
+#[derive(Default)]
+pub(crate) struct Thrown {
+    /// An error of a broker. The member records it itself.
+    pub error: Option<ErrorCode>,
+    /// The first event at which a partition had no valid position, and might not be reset.
+    pub without_position: Option<Because>,
+}
+
+/// Records the consumer's position resets and errors in the trace.
 pub(crate) fn trace_resets_and_errors(
     now: Time,
     name: Name,
     consumer: &mut Consumer,
     recorder: &Recorder,
-) -> Option<ErrorCode> {
+) -> Thrown {
     let is_member = consumer.group_metadata().is_some();
     for (partition, step) in consumer.take_steps() {
         let mut state = recorder.state();
@@ -100,19 +108,28 @@ pub(crate) fn trace_resets_and_errors(
         state.push_placement(now, name, partition, what);
     }
 
-    let mut thrown = None;
+    let mut thrown = Thrown::default();
     for error in consumer.take_errors() {
         // An application survives damaged records, whether the broker or the consumer has noticed
         // the damage.
         if let ConsumerError::Broker { error, .. } = error
             && error != ErrorCode::CorruptMessage
         {
-            thrown = Some(error);
+            thrown.error = Some(error);
             if is_member {
                 continue;
             }
         }
-        trace_read_error(now, name, &error, &mut recorder.state());
+
+        let mut state = recorder.state();
+        let event = state.next_event();
+        trace_read_error(now, name, &error, &mut state);
+        if is_member && lacks_position(&error) {
+            thrown.without_position.get_or_insert(event);
+            state.timeline.note_fatal_error(name, &name_in_kafka(&error));
+        } else {
+            state.timeline.note_error(name, &name_in_kafka(&error));
+        }
     }
     thrown
 }
@@ -120,10 +137,7 @@ pub(crate) fn trace_resets_and_errors(
 fn trace_read_error(now: Time, name: Name, error: &ConsumerError, state: &mut RunState) {
     use ConsumerError::*;
 
-    let lacks_position = matches!(
-        error,
-        OffsetOutOfRange { .. } | NoOffsetForPartition { .. } | LogTruncation { .. }
-    );
+    let lacks_position = lacks_position(error);
     let is_corrupt =
         matches!(error, CorruptRecords { .. } | Broker { error: ErrorCode::CorruptMessage, .. });
 
@@ -131,7 +145,11 @@ fn trace_read_error(now: Time, name: Name, error: &ConsumerError, state: &mut Ru
     let what =
         TraceKind::ReadFailed { partition, error: error.to_string(), lacks_position, is_corrupt };
     state.push(now, name, what);
-    state.timeline.note_error(name, &name_in_kafka(error));
+}
+
+fn lacks_position(error: &ConsumerError) -> bool {
+    use ConsumerError::*;
+    matches!(error, OffsetOutOfRange { .. } | NoOffsetForPartition { .. } | LogTruncation { .. })
 }
 
 /// The error code, or the exception that the Java client has for an error of its own.

@@ -100,12 +100,12 @@ keys! {
     /// A table has your kernel's settings, such as `{ "vm.dirty_expire_centisecs" = 1000 }`
     "writeback": Custom(schema::writeback), Is("linux"), like "never"
         => |cluster| hardware::writeback_toml(cluster.writeback);
-    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and
-    /// brokers have it as `broker.rack`
+    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Fewer racks than brokers are
+    /// used in turn. Faults can hit a rack, and brokers have it as `broker.rack`
     "racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a", "b", "c"]
         => |cluster| non_empty(&cluster.racks);
-    /// the rack of each controller that has a machine of its own. A fault that hits the rack also
-    /// hits its controllers
+    /// the rack of each controller that has a machine of its own, likewise in turn. A fault that
+    /// hits the rack also hits its controllers
     "controller-racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a"]
         => |cluster| non_empty(&cluster.controller_racks);
     /// added to `latency` between brokers in different racks, and between a broker and a consumer

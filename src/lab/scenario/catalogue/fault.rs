@@ -152,6 +152,12 @@ keys! {
     /// of faults that repeat: the number of cycles
     "count": COUNT, Means("all while the fault lasts"), like 2
         => |fault| fault.action.cycle()?.count;
+    /// of `rolling-restart`: how long each machine stays away after its process has ended
+    "down": Named("duration"), Is("5s"), like "1s" => |fault| fault.action.roll()?.down;
+    /// of `rolling-restart`: the time from one stop to the next, whether or not the last machine
+    /// has recovered
+    "interval": Named("duration"), Means("it waits for the recovery"), like "1s"
+        => |fault| fault.action.roll()?.interval;
     /// of `processing-fails`: only the record with this number fails, and without `for` it always
     /// does
     "record": at_least(0), Means("all records"), like 3

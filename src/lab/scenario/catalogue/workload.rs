@@ -127,8 +127,9 @@ keys! {
     /// ([clients.md](clients.md))
     "client": Words(crate::clients::names), Means("java"), like "librdkafka"
         => |client| client.library;
-    /// number of records
-    "records" for Producers: at_least(1), Required, like 500 => |client| client.load()?.records;
+    /// number of records; it is required unless there is a `rate` and the scenario has a `duration`
+    "records" for Producers: at_least(1), Means("those of the whole `duration`"), like 500
+        => |client| client.load()?.records;
     /// records per second; 0.5 means one every two seconds
     "rate" for Producers: Custom(|| json!({
         "type": "number",

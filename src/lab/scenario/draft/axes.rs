@@ -5,17 +5,19 @@ use faultline_config::{ConfigError, Scope};
 use super::config::{check, report_two_names};
 use super::{AxisDraft, element_text, report_config, same_key};
 use crate::diagnostics::{Diagnostics, did_you_mean};
+use crate::overrides::{is_edited_axis, names_of_file_keys};
 use crate::table::{Section, Spanned, Text, scalar, type_of};
 use crate::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
 use crate::{ShareKey, clients, expression};
 
 /// Returns the valid axes, in the order of the file.
-pub(super) fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
+pub(crate) fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
     let Some(matrix) = root.table("matrix", "[matrix]", diagnostics) else { return Vec::new() };
     let mut axes: Vec<AxisDraft> = Vec::new();
     for entry in matrix.entries() {
         let sets_no_key = sets_no_key(&entry.key.value);
-        let (key, scopes) = if sets_no_key {
+        let has_no_scope = sets_no_key || is_edited_axis(&entry.key.value);
+        let (key, scopes) = if has_no_scope {
             (entry.key.value.clone(), Vec::new())
         } else {
             axis_key(&entry.key, diagnostics)
@@ -51,7 +53,7 @@ pub(super) fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<Axi
             report_two_names(&other.name, &entry.key, diagnostics);
             continue;
         }
-        if !unique.is_empty() && (sets_no_key || !scopes.is_empty()) {
+        if !unique.is_empty() && (has_no_scope || !scopes.is_empty()) {
             axes.push(AxisDraft { name: entry.key, key, values: unique, scopes });
         }
     }
@@ -96,23 +98,12 @@ fn axis_key(name: &Text, diagnostics: &mut Diagnostics) -> (String, Vec<Scope>) 
     (name.value.clone(), axis_scopes(name, diagnostics))
 }
 
-/// Returns the configurations that an axis sets. A topic's key is set on the brokers. A key that
-/// both brokers and clients have is ambiguous, and is rejected.
+/// Returns the configurations that an axis sets. A topic's key is set on the brokers.
 fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
     let scopes = faultline_config::scopes_of(&key.value);
     let is_for_servers = scopes.contains(&Scope::Broker) || scopes.contains(&Scope::Topic);
     let clients: Vec<Scope> =
         scopes.iter().copied().filter(|s| matches!(s, Scope::Producer | Scope::Consumer)).collect();
-
-    if is_for_servers && !clients.is_empty() {
-        diagnostics
-            .add(
-                &key.span,
-                format!("`{}` cannot be an axis: brokers and clients both have it", key.value),
-            )
-            .help(format!("say whose: `broker.{}` or `{}.{}`", key.value, clients[0], key.value));
-        return Vec::new();
-    }
 
     if is_for_servers {
         return vec![Scope::Broker];
@@ -132,10 +123,17 @@ fn report_unknown_axis(key: &Text, diagnostics: &mut Diagnostics) {
         return;
     }
 
-    let names =
-        Scope::ALL.into_iter().flat_map(faultline_config::modelled).flat_map(|key| key.names());
+    let properties = Scope::ALL.into_iter().flat_map(faultline_config::modelled);
+    let of_files = names_of_file_keys();
+    let mut names = Vec::from_iter(of_files.iter().map(String::as_str));
+    for property in properties {
+        for name in property.names() {
+            names.push(name);
+        }
+    }
+
     let near = did_you_mean(&key.value, names);
-    let help = near.as_deref().unwrap_or("an axis is `acks` or another configuration key of Kafka");
+    let help = near.as_deref().unwrap_or("an axis is `acks`, or another key that `--set` takes");
     diagnostics.add(&key.span, format!("unknown axis `{}`", key.value)).help(help);
 }
 

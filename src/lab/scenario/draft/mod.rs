@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use faultline_config::{ClientProfile, Scope};
 use faultline_protocol::defect::{Defects, Release};
+use itertools::Itertools as _;
 
-pub(crate) use self::axes::{normalize, sets_no_key};
+pub(crate) use self::axes::{axes, normalize, sets_no_key};
 pub(crate) use self::cluster::{cluster, replication_factor, topics_of};
 pub(crate) use self::config::{find_setting, report_config, same_key, settings, to_map};
 use crate::catalogue::{CLUSTER, TOP};
@@ -52,7 +53,7 @@ impl Cluster {
             [] => {
                 "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned()
             }
-            racks => format!("the racks are {}", racks.join(", ")),
+            racks => format!("the racks are {}", racks.iter().sorted().dedup().join(", ")),
         }
     }
 }
@@ -197,7 +198,7 @@ pub(crate) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     let mirror = crate::mirror::read(root, &cluster, diagnostics);
 
     let before = diagnostics.len();
-    let axes = axes::axes(root, diagnostics);
+    let axes = axes(root, diagnostics);
     let axes_are_complete = diagnostics.len() == before;
 
     let mut draft = Draft {

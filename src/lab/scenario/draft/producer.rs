@@ -1,5 +1,7 @@
 //! Reads the keys of a `[[workload]]` with `kind = "produce"`.
 
+use std::time::Duration;
+
 use faultline_config::Scope;
 
 use super::config::setting;
@@ -10,10 +12,12 @@ use crate::model::{ProduceLoad, Rate};
 use crate::table::{Section, Spanned, Text};
 use crate::vocabulary::{ARRIVALS, PAST, VALUE_FORMATS};
 
-/// Reads the load of a producer whose Kafka properties are `config`.
+/// Reads the load of a producer whose Kafka properties are `config`. `lasts` is the time from its
+/// start to the scenario's `duration`, if there is one.
 pub(super) fn produce(
     section: &Section<'_>,
     config: &[Setting],
+    lasts: Option<Duration>,
     diagnostics: &mut Diagnostics,
 ) -> Option<Kind> {
     let rate = rate(section, diagnostics);
@@ -38,8 +42,12 @@ pub(super) fn produce(
     check_past(section, diagnostics);
 
     let acks = acks(section, config, diagnostics);
-    section.require("records", "500", diagnostics);
-    let records = section.whole("records", diagnostics)?.value as u64;
+    let records = match lasts {
+        Some(lasts) if section.has("rate") && !section.has("records") => {
+            records_within(lasts, rate?, random_arrivals)
+        }
+        _ => written_records(section, diagnostics)?,
+    };
     let plain = ProduceLoad::plain(records, rate);
     let load = ProduceLoad {
         random_arrivals,
@@ -62,6 +70,23 @@ pub(super) fn produce(
         ..plain
     };
     Some(Kind::Produce { load, acks })
+}
+
+/// The records that keep a producer sending until the run stops it.
+fn records_within(lasts: Duration, rate: Rate, has_random_arrivals: bool) -> u64 {
+    let expected = rate.records_per_second() * lasts.as_secs_f64();
+
+    // The number of random arrivals hardly ever exceeds its mean by five standard deviations.
+    let reserve = if has_random_arrivals { 5.0 * expected.sqrt() } else { 0.0 };
+    ((expected + reserve).ceil() as u64).max(1)
+}
+
+fn written_records(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u64> {
+    if !section.has("records") {
+        let help = "write `records = 500`, or give it a `rate` and the scenario a `duration`";
+        diagnostics.add(&section.span, "`records` is missing in [[workload]]").help(help);
+    }
+    Some(section.whole("records", diagnostics)?.value as u64)
 }
 
 /// Reports options about keys for a producer whose records have none.

@@ -116,7 +116,8 @@ fn workload(
 
     let topics = topics_of_workload(section, diagnostics);
     let kind = if scope == Scope::Producer {
-        produce(section, &config, diagnostics)
+        let lasts = draft.duration.map(|end| end.saturating_sub(start.value));
+        produce(section, &config, lasts, diagnostics)
     } else if section.is("kind", "companion") {
         command.map(|command| Kind::Foreign(Role::Companion { command }))
     } else if section.is("kind", "application") {

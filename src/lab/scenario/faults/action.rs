@@ -7,7 +7,7 @@ use faultline_world::sim::{DiskScope, LinkConditions, Load, MessageRule, Ppm, Su
 
 use super::disk::DiskAction;
 use super::{
-    AdminAction, ClockAction, Messages, NetworkAction, ProcessAction, Rejection, Resolve,
+    AdminAction, ClockAction, Messages, NetworkAction, ProcessAction, Rejection, Resolve, Roll,
     WrongTarget, entry,
 };
 use crate::diagnostics::Diagnostics;
@@ -67,6 +67,11 @@ pub trait Machines {
     fn cut_power(&mut self, machine: &str, survivors: Survivors);
     /// Starts the process if it does not run.
     fn start(&mut self, machine: &str);
+    /// Kills the process if it runs, and starts it.
+    fn restart(&mut self, machine: &str) {
+        self.kill(machine);
+        self.start(machine);
+    }
     /// Sets Kafka properties that a broker reads at its next start.
     fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>);
     /// Gives the machine a new address and silences the old one. A broker advertises the new one
@@ -125,6 +130,15 @@ impl Action {
     pub fn failover(&self) -> Option<crate::FailoverOffsets> {
         if let Action::Process(ProcessAction::Failover(offsets)) = self {
             Some(*offsets)
+        } else {
+            None
+        }
+    }
+
+    /// The pace, if this is `rolling-restart`.
+    pub fn roll(&self) -> Option<Roll> {
+        if let Action::Process(ProcessAction::RollingRestart(roll)) = self {
+            Some(*roll)
         } else {
             None
         }

@@ -122,7 +122,9 @@ fn kind_of_process_fault(action: &ProcessAction) -> Option<FaultKind> {
         ProcessAction::Crash | ProcessAction::CrashLoop { .. } => Some(FaultKind::Crash),
         ProcessAction::Restart { config } if config.is_empty() => Some(FaultKind::Crash),
         ProcessAction::PowerLoss(_) => Some(FaultKind::PowerLoss),
-        ProcessAction::ControlledShutdown => Some(FaultKind::Stop),
+        ProcessAction::ControlledShutdown | ProcessAction::RollingRestart(_) => {
+            Some(FaultKind::Stop)
+        }
         ProcessAction::Pause | ProcessAction::PauseLoop { .. } => Some(FaultKind::Pause),
         ProcessAction::SlowDrain { .. } | ProcessAction::SlowCpu { .. } => {
             Some(FaultKind::Overload)

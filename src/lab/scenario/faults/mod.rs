@@ -44,8 +44,8 @@ pub use links::Resolve;
 pub(super) use names::{BadReference, Names, checked};
 pub use network::{Messages, NetworkAction, Rejection};
 pub(super) use network::{between, loss, requests};
-pub use process::ProcessAction;
-pub(super) use process::STOPS;
+pub use process::{ProcessAction, Roll};
+pub(super) use process::{STOPS, STOPS_OF_MEMBERS};
 
 use crate::diagnostics::{Diagnostics, line_and_column};
 use crate::draft::{Draft, Kind};
@@ -116,6 +116,7 @@ const SYNONYMS: &[(&[&str], &str)] = &[
         "controlled-shutdown",
     ),
     (&["start", "reboot", "boot", "bounce"], "restart"),
+    (&["roll", "rollout", "deploy", "deployment", "rolling-update"], "rolling-restart"),
     (&["new-address", "new-ip", "readdress", "reschedule"], "change-address"),
     (&["power-off", "power-cut", "outage", "power-failure"], "power-loss"),
     (&["freeze", "sigstop", "suspend", "gc", "gc-pause", "hang"], "pause"),
@@ -247,6 +248,9 @@ fn check_keys(
     for &key in &foreign {
         let found = diagnostics.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
         match (key, keys) {
+            ("for", _) if keys.contains(&"down") => {
+                found.help("`down` is the time for which each machine is away")
+            }
             ("for", _) => found.help("it happens at once and has no end"),
             (_, []) => found.help(format!("`{action}` takes nothing else")),
             (_, keys) => found.help(format!("it takes {}", keys.join(", "))),

@@ -43,6 +43,9 @@ pub enum ProcessAction {
     /// Stop the process cleanly (SIGTERM), so leadership moves and logs are flushed. It restarts
     /// when the fault ends.
     ControlledShutdown,
+    /// Stop the machines cleanly and start them again, one after another. The runner takes the
+    /// steps, because only it knows when a machine has recovered.
+    RollingRestart(Roll),
     /// Stop scheduling the process (SIGSTOP, long GC); `resume` or the duration ends it.
     Pause,
     Resume,
@@ -67,6 +70,32 @@ pub enum ProcessAction {
     Failover(crate::FailoverOffsets),
 }
 
+/// The pace of a rolling restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Roll {
+    /// The time from the end of a process to the start of the next one on its machine.
+    pub down: Duration,
+    /// The time from one stop to the next. With `None`, the next machine waits until the last one
+    /// has recovered.
+    pub interval: Option<Duration>,
+}
+
+impl Roll {
+    /// About the time that a pod and its JVM need to start.
+    const DOWN: Duration = Duration::from_secs(5);
+
+    /// Also returns the text that a report shows after the target.
+    fn read(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Roll, String)> {
+        let down = section.optional(Section::duration, "down", diagnostics);
+        let interval = section.optional(Section::positive_duration, "interval", diagnostics);
+
+        let down = down?.map_or(Roll::DOWN, |down| down.value);
+        let interval = interval?.map(|interval| interval.value);
+        let text = interval.map(|interval| format!(" every {interval:?}")).unwrap_or_default();
+        Some((Roll { down, interval }, text))
+    }
+}
+
 actions! {
     ProcessAction:
     /// the process is killed, and the page cache survives; it starts again after `for`. A producer
@@ -75,7 +104,7 @@ actions! {
     /// the machine falls silent and loses what was neither flushed nor written back, except what
     /// survives by chance; power returns after `for`
     Self::PowerLoss(_) => "power-loss", ["target"], ["pages", "entries", "for"];
-    /// a stopped process or machine is started; a running one is killed first
+    /// a stopped server or member is started; a running one is killed first
     Self::Restart { .. } => "restart", ["target"], ["config"];
     /// the process is killed and started again, over and over
     Self::CrashLoop { .. } => "crash-loop", ["target", "period", "duty"], ["count", "for"];
@@ -86,9 +115,13 @@ actions! {
     /// a broker is killed if it runs, and returns under `new-id` with an empty disk. The old id
     /// never returns, and keeps its replicas until a `reassign`
     Self::ChangeId { .. } => "change-id", ["target", "new-id"], [];
-    /// a clean stop (SIGTERM): leadership moves first, and logs are flushed; the broker starts
-    /// again after `for`
+    /// a clean stop (SIGTERM). A broker hands over its partitions and flushes its logs. A member
+    /// finishes its batch and closes its consumer. Either starts again after `for`
     Self::ControlledShutdown => "controlled-shutdown", ["target"], ["for"];
+    /// `brokers`, `controllers` or the members of a `group(…)` are stopped cleanly and started
+    /// again, one after another. The next one waits until the last one is back in sync, or has its
+    /// partitions. The active controller goes last
+    Self::RollingRestart(_) => "rolling-restart", ["target"], ["down", "interval"];
     /// the process stands still, as after SIGSTOP or during a long garbage collection
     Self::Pause => "pause", ["target"], ["for"];
     /// ends a pause
@@ -109,7 +142,7 @@ actions! {
     Self::Failover(_) => "failover", [], ["offsets", "rewind"];
 }
 
-/// The actions that stop a process. Only `crash` can hit our own clients.
+/// The actions that stop a process.
 pub(crate) const STOPS: &[&str] = &[
     "crash",
     "power-loss",
@@ -118,7 +151,12 @@ pub(crate) const STOPS: &[&str] = &[
     "change-address",
     "change-id",
     "controlled-shutdown",
+    "rolling-restart",
 ];
+
+/// Those of them that can hit the members of groups. Our own producers can only crash.
+pub(crate) const STOPS_OF_MEMBERS: &[&str] =
+    &["crash", "restart", "controlled-shutdown", "rolling-restart"];
 
 /// Reads the action. Also returns the text that a report shows after the target.
 pub(super) fn read(
@@ -154,6 +192,10 @@ pub(super) fn read(
             Some((ProcessAction::ChangeId { new_id }, format!(" to {new_id}")))
         }
         "controlled-shutdown" => plain(ProcessAction::ControlledShutdown),
+        "rolling-restart" => {
+            let (roll, text) = Roll::read(section, diagnostics)?;
+            Some((ProcessAction::RollingRestart(roll), text))
+        }
         "failover" => {
             plain(ProcessAction::Failover(crate::FailoverOffsets::read(section, diagnostics)?))
         }
@@ -233,7 +275,8 @@ pub(super) fn check_new_ids(
 }
 
 impl ProcessAction {
-    /// Most faults can stop a user's code. A simulated client can only crash.
+    /// Most faults can stop a user's code. A simulated client can crash, and a member can also be
+    /// stopped and restarted.
     fn check_client(&self, client: &WorkloadDraft) -> Option<WrongTarget> {
         const FOR_SERVERS: &str =
             "a client is not a server: this fault is for brokers and the controller";
@@ -245,9 +288,20 @@ impl ProcessAction {
             return None;
         }
 
+        let is_member = matches!(client.kind, Kind::Consume { membership: Some(_), .. });
+        if is_member && matches!(self, ProcessAction::Restart { config } if !config.is_empty()) {
+            return Some((
+                "only a broker can get another `config` at a restart",
+                "remove `config`",
+            ));
+        }
+        if is_member && STOPS_OF_MEMBERS.contains(&self.name()) {
+            return None;
+        }
+
         if *self != ProcessAction::Crash {
-            let help =
-                "a client can `crash`. A member closes with `end = \"stop\"` in its [[workload]]";
+            let help = "a client can `crash`. The member of a group also takes `restart` and \
+                        `controlled-shutdown`";
             return Some((FOR_SERVERS, help));
         }
         match &client.kind {
@@ -265,6 +319,22 @@ impl ProcessAction {
             )),
             Kind::Produce { .. } | Kind::Consume { .. } | Kind::Foreign(_) => None,
         }
+    }
+
+    fn check_members(&self, group: &str, draft: &Draft) -> Option<WrongTarget> {
+        let is_member = |client: &&WorkloadDraft| matches!(&client.kind, Kind::Consume { membership: Some(own), .. } if own.group == group);
+        for member in draft.workloads.iter().filter(is_member) {
+            if member.is_named {
+                return Some((
+                    "this group has a program of your own, and only `crash` can hit it as a group",
+                    "name the program: `client(NAME)`",
+                ));
+            }
+            if let Some(wrong) = self.check_client(member) {
+                return Some(wrong);
+            }
+        }
+        None
     }
 
     /// Returns an error if the action cannot be applied to the target.
@@ -286,11 +356,21 @@ impl ProcessAction {
             };
         }
 
+        let is_roll = matches!(self, ProcessAction::RollingRestart(_));
+        if is_roll && !matches!(target, Target::Brokers | Target::Controllers | Target::Group(_)) {
+            return Some((
+                "a rolling restart takes `brokers`, `controllers` or `group(NAME)`",
+                "`controlled-shutdown` with `for` restarts other machines, all at once",
+            ));
+        }
+
         let controllers = draft.cluster.controllers;
+        let is_orderly = is_roll || *self == ProcessAction::ControlledShutdown;
         match target {
             Target::Client(name) => self.check_client(draft.workload(name)?),
             Target::Group(_) if *self == ProcessAction::Crash => None,
-            Target::Machines | Target::Group(_) => Some((
+            Target::Group(group) => self.check_members(group, draft),
+            Target::Machines => Some((
                 "clients are among the machines: this fault is for brokers and the controller",
                 "write `brokers`",
             )),
@@ -304,7 +384,7 @@ impl ProcessAction {
                 ))
             }
             Target::Controller | Target::ControllerNode(_) | Target::Controllers
-                if controllers == 1 && *self == ProcessAction::ControlledShutdown =>
+                if controllers == 1 && is_orderly =>
             {
                 Some((
                     "a controlled shutdown moves leadership away, and there is no other controller",
@@ -327,8 +407,7 @@ impl ProcessAction {
                 ProcessAction::PowerLoss(survivors) => cluster.cut_power(machine, *survivors),
                 ProcessAction::Restart { config } => {
                     cluster.reconfigure(machine, config);
-                    cluster.kill(machine);
-                    cluster.start(machine);
+                    cluster.restart(machine);
                 }
                 ProcessAction::ChangeAddress => {
                     cluster.kill(machine);
@@ -342,7 +421,9 @@ impl ProcessAction {
                 ProcessAction::SlowDrain { .. } | ProcessAction::SlowCpu { .. } => {
                     cluster.set_load(strike.fault, machine, self.load());
                 }
-                ProcessAction::ProcessingFails { .. } | ProcessAction::Failover(_) => {}
+                ProcessAction::ProcessingFails { .. }
+                | ProcessAction::RollingRestart(_)
+                | ProcessAction::Failover(_) => {}
             }
         }
     }
@@ -364,6 +445,7 @@ impl ProcessAction {
                 }
                 ProcessAction::ChangeId { .. }
                 | ProcessAction::Restart { .. }
+                | ProcessAction::RollingRestart(_)
                 | ProcessAction::Resume
                 | ProcessAction::ProcessingFails { .. }
                 | ProcessAction::Failover(_) => {}

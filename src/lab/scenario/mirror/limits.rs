@@ -356,7 +356,10 @@ fn wrong_fault(fault: &Fault, source: &Variant, target: &Variant) -> Option<Stri
     }
 
     let works_anywhere = match &fault.action {
-        Action::Process(ChangeId { .. } | ChangeAddress)
+        Action::Process(Restart { .. } | ControlledShutdown) if hits_member(fault, source) => {
+            return Some(format!("`{name}` of a member is not simulated beside a mirror"));
+        }
+        Action::Process(ChangeId { .. } | ChangeAddress | RollingRestart(_))
         | Action::Admin(AdminAction::AlterConfig { .. }) => {
             return Some(format!("`{name}` is not simulated beside a mirror"));
         }
@@ -379,4 +382,13 @@ fn wrong_fault(fault: &Fault, source: &Variant, target: &Variant) -> Option<Stri
         return Some(ONLY_MIRROR.to_owned());
     }
     None
+}
+
+fn hits_member(fault: &Fault, variant: &Variant) -> bool {
+    let machines = fault.target.iter().flat_map(|target| crate::topology::names(target, variant));
+    let is_member = |name: String| {
+        variant.workloads.iter().any(|client| client.name == name && client.membership().is_some())
+    };
+    matches!(fault.target, Some(Target::Client(_) | Target::Group(_)))
+        && machines.into_iter().any(is_member)
 }

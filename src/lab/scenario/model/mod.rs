@@ -39,7 +39,7 @@ pub struct Scenario {
     pub notes: Vec<String>,
 }
 
-/// One axis of the matrix: a name (`acks`, or any Kafka configuration key) and its values.
+/// One axis of the matrix: a name (`acks`, or any key that `--set` takes) and its values.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Axis {
     pub name: String,

@@ -7,6 +7,7 @@
 pub(super) mod quantity;
 mod value;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::{Scope, canonical_name};
@@ -28,6 +29,7 @@ type Entries = BTreeMap<&'static str, String>;
 
 /// Returns the text of the file. `explanation` has the comment lines below the title, without `#`.
 pub fn render(scenario: &Scenario, explanation: &[String]) -> String {
+    let scenario = &without_numbers_of_clients(scenario);
     let mut out = format!("# {}\n", scenario.title);
     if !explanation.is_empty() {
         out += "#\n";
@@ -63,6 +65,23 @@ pub fn render(scenario: &Scenario, explanation: &[String]) -> String {
     }
     section(&mut out, "[expect]\n", expect(&scenario.variants));
     out
+}
+
+/// Keeps only the first value of an axis `clients`. Each client is written as a workload of its
+/// own, so that axis would multiply them again.
+fn without_numbers_of_clients(scenario: &Scenario) -> Cow<'_, Scenario> {
+    let counts_clients = |axis: &str| axis.rsplit('.').next() == Some("clients");
+    let mut kept = Cow::Borrowed(scenario);
+    for axis in scenario.matrix.iter().filter(|axis| counts_clients(&axis.name)) {
+        let first = (axis.name.clone(), axis.values[0].clone());
+        let Scenario { matrix, variants, .. } = kept.to_mut();
+        matrix.retain(|other| other != axis);
+        variants.retain(|variant| variant.point.contains(&first));
+        for variant in variants {
+            variant.point.retain(|pin| *pin != first);
+        }
+    }
+    kept
 }
 
 /// Appends the tables of the second cluster and of the mirror.

@@ -54,6 +54,18 @@ pub(super) fn check_registration_time(
     }
 }
 
+/// Notes a session that ends before the next heartbeat. Kafka starts with such settings.
+pub(super) fn check_broker_session(config: &BrokerConfig, diagnostics: &mut Diagnostics) {
+    if crate::is_session_too_short(config) {
+        diagnostics.note_once(format!(
+            "brokers are fenced again and again, because broker.session.timeout.ms={} is not above \
+             broker.heartbeat.interval.ms={}",
+            config.broker_session_timeout.as_millis(),
+            config.broker_heartbeat_interval.as_millis(),
+        ));
+    }
+}
+
 /// Reports a transaction timeout above the brokers' limit. A coordinator rejects such a producer
 /// (`TransactionCoordinator.handleInitProducerId`).
 pub(super) fn check_transaction_timeouts(

@@ -7,6 +7,7 @@ use crate::draft::{
     AxisDraft, Draft, Kind, Setting, WorkloadDraft, find_setting, same_key, sets_no_key,
 };
 use crate::model::{Axis, Membership};
+use crate::overrides::is_edited_axis;
 use crate::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
 
 /// Returns the axes of `[matrix]`. `acks` comes before them, unless it is one of them or every
@@ -42,7 +43,8 @@ pub(crate) fn axes(draft: &Draft) -> Vec<Axis> {
 
 /// Reports axes that change nothing, or whose key is also set elsewhere.
 pub(crate) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
-    for axis in &draft.axes {
+    // An edited axis replaces the value of the file, and its edit knows whether it has a subject.
+    for axis in draft.axes.iter().filter(|axis| !is_edited_axis(&axis.name.value)) {
         let name = &axis.name.value;
         if let Some(place) = fixed_elsewhere(draft, axis) {
             diagnostics

@@ -14,8 +14,8 @@ use faultline_config::{BrokerConfig, ConfigError, Scope};
 use faultline_protocol::defect::{Defects, Release};
 
 use self::checks::{
-    check_client_racks, check_expectations, check_instance_ids, check_record_keys,
-    check_registration_time, check_transaction_timeouts,
+    check_broker_session, check_client_racks, check_expectations, check_instance_ids,
+    check_record_keys, check_registration_time, check_transaction_timeouts,
 };
 pub(super) use self::checks::{check_faults, check_features};
 pub(super) use self::matrix::{axes, check_axes};
@@ -44,10 +44,12 @@ struct AxisValue<'a> {
     scopes: &'a [Scope],
 }
 
-/// Every variant, in the order of the matrix: the first axis varies slowest.
+/// Every variant that has the values of `pins`, in the order of the matrix: the first axis varies
+/// slowest.
 pub(super) fn variants(
     draft: &Draft,
     axes: &[Axis],
+    pins: &[(String, String)],
     faults: &[Fault],
     expect: &[ExpectDraft],
     diagnostics: &mut Diagnostics,
@@ -60,9 +62,12 @@ pub(super) fn variants(
         return Vec::new();
     }
 
-    (0..count)
-        .map(|index| variant(draft, &point_at(draft, axes, index), faults, expect, diagnostics))
-        .collect()
+    let contradicts_pin = |axis: &AxisValue<'_>| {
+        pins.iter().any(|(name, value)| name == axis.name && value != axis.value)
+    };
+    let points = (0..count).map(|index| point_at(draft, axes, index));
+    let wanted = points.filter(|point| !point.iter().any(contradicts_pin));
+    wanted.map(|point| variant(draft, &point, faults, expect, diagnostics)).collect()
 }
 
 /// Returns the value of each axis in the variant with this index.
@@ -105,6 +110,7 @@ fn variant(
     check_instance_ids(draft, &workloads, diagnostics);
     check_record_keys(draft, &config, diagnostics);
     check_transaction_timeouts(draft, &workloads, &config, point, diagnostics);
+    check_broker_session(&config, diagnostics);
     check_registration_time(&draft.cluster, &config, diagnostics);
 
     let labels: Vec<(String, String)> =

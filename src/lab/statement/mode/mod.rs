@@ -865,6 +865,9 @@ modes! {
     TimeoutsTooShort {
         words: ["request.timeout.ms", "replica.socket.timeout.ms"],
     }
+    SessionTooShort {
+        words: ["broker.session.timeout.ms", "broker.heartbeat.interval.ms", "fenced"],
+    }
     CoordinatorLimits {
         words: ["offsets.commit.timeout.ms", "group never stable"],
     }

@@ -148,6 +148,7 @@ action = {$verb ->
     [change-address] a new address for {$from}
     [change-id] a new id for {$from}
     [controlled-shutdown] clean shutdown of {$from}
+    [rolling-restart] rolling restart of {$from}
     [pause] pause of {$from}
     [resume] end of the pause of {$from}
     [pause-loop] repeated pauses of {$from}

@@ -56,8 +56,8 @@ mode-empty-broker-elected = empty broker elected
     .fix = While a partition has no leader, elect an intact replica before a broker with an empty disk returns.
 
 mode-cluster-metadata-lost = cluster metadata lost
-    .rule = A single controller has the only copy of the metadata. With an empty disk it knows no topic, so brokers
-        stop serving their logs or delete them.
+    .rule = The metadata needs the disks of a majority of the controllers. With empty disks they know no topic, so
+        brokers stop serving their logs or delete them.
     .fix = Run three controllers, each with its own durable disk.
 
 mode-only-one-copy = only one copy
@@ -634,6 +634,11 @@ mode-timeouts-too-short = requests time out too early
     .rule = A client or a follower makes no progress while its requests time out before their responses, or while it
         waits to reconnect.
     .fix = Make each timeout longer than the slowest response, including the wait of a fetch.
+
+mode-session-too-short = broker sessions end between two heartbeats
+    .rule = The controller fences a broker after broker.session.timeout.ms, but the broker reports only every
+        broker.heartbeat.interval.ms. So no partition keeps its leader.
+    .fix = Make broker.session.timeout.ms several times as long as broker.heartbeat.interval.ms.
 
 mode-coordinator-limits = the group exceeds a limit of its coordinator
     .rule = A group forms only if its coordinator can store it within offsets.commit.timeout.ms and message.max.bytes,

@@ -91,13 +91,23 @@ problem-loss = lost, found {$amount}: {$ruling}
 problem-unmatched = no line of {$name} fits `processed` and names a record that it had fetched from {$topic}
 problem-unrepeatable = this seed went differently in a second run, so it may not replay. A command depends on something that is not simulated, such as the times of files
 fault-refused = was refused: {$error}
-fault-postponed = exceeded [tolerate] at {$due}, and waited until {$begun}
+fault-roll-unfinished = did not finish. At {$time} it still waited {$step ->
+    [turn] for the turn of {$name}
+    [stop] for {$name} to stop
+    [start] to start {$name}
+    [sync] for {$name} to be back in sync
+   *[partitions] for {$name} to get its partitions
+    }
 fault-not-tolerated = exceeded [tolerate], and never began
 fault-without-effect = never took effect
 problem-of-fault = fault {$number} ({$what}{$line ->
     [0] {""}
    *[other] , line {$line}
     }) {$problem}
+postponed-faults = {$numbers_count ->
+    [1] fault
+   *[other] faults
+    } {$numbers} waited for [tolerate], and began at {$times}
 late-faults = {$numbers_count ->
     [1] fault
    *[other] faults
@@ -106,6 +116,7 @@ late-faults = {$numbers_count ->
 ## Changes that are more than a setting
 
 change-one-at-a-time = one machine at a time, {$gap} apart
+change-await-recovery = let each machine recover before the next one stops (no interval)
 change-clean-elections = do not switch unclean elections on
 change-own-ids = a transactional.id for each producer
 change-restart = restart broker-{$broker} when fault {$fault} has ended

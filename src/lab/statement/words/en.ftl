@@ -757,6 +757,7 @@ caveats =
     .unclean-loss = An unclean election loses every acknowledged record that the new leader lacks.
     .outlasts-run = That is longer than the run, so it may only postpone the damage.
     .wait-for-isr = With more data, wait until no partition is under-replicated.
+    .slower-roll = The roll then takes as long as the machines need.
     .no-fencing = Two instances of one job then no longer fence each other, so each must have its own work.
     .short-failures = A longer failure still uses up all deliveries.
     .group-pauses = The group reads nothing in between.

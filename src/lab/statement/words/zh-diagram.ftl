@@ -145,6 +145,7 @@ action = {$verb ->
     [change-address] {$from} 换了地址
     [change-id] {$from} 换了 ID
     [controlled-shutdown] {$from} 正常关闭
+    [rolling-restart] 滚动重启 {$from}
     [pause] {$from} 暂停
     [resume] {$from} 恢复运行
     [pause-loop] {$from} 反复暂停

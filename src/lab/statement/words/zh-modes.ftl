@@ -43,7 +43,7 @@ mode-empty-broker-elected = 空盘 Broker 当选
     .fix = 分区没有 Leader 时，先选出一个数据完好的副本，再启动空盘 Broker。
 
 mode-cluster-metadata-lost = 集群元数据丢失
-    .rule = 单个 Controller 保存着元数据的唯一副本。磁盘清空后它不认识任何 Topic，Broker 会停止提供这些日志或将其删除。
+    .rule = 元数据依赖多数 Controller 的磁盘。磁盘清空后它们不认识任何 Topic，Broker 会停止提供这些日志或将其删除。
     .fix = 运行三个 Controller，各自使用持久磁盘。
 
 mode-only-one-copy = 消息只存了一份
@@ -523,6 +523,10 @@ mode-deposed-leader-believed = 消费者误信了旧 Leader
 mode-timeouts-too-short = 请求过早超时
     .rule = 请求在响应到达前就超时，或在等待重连期间，客户端和 Follower 都无法继续工作。
     .fix = 让每个超时都长于最慢的响应，包括拉取请求的等待时间。
+
+mode-session-too-short = Broker 会话在两次心跳之间过期
+    .rule = Controller 在 broker.session.timeout.ms 之后隔离 Broker，而 Broker 每隔 broker.heartbeat.interval.ms 才发一次心跳。因此分区留不住 Leader。
+    .fix = 把 broker.session.timeout.ms 设为 broker.heartbeat.interval.ms 的数倍。
 
 mode-coordinator-limits = 消费组超出了协调器的限制
     .rule = 协调器必须在成员超时前写入组元数据，且不超过 offsets.commit.timeout.ms 和 message.max.bytes。

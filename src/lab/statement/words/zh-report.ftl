@@ -91,18 +91,26 @@ problem-loss = 丢失了 {$amount} 条消息。{$ruling}
 problem-unmatched = {$name} 的输出中，没有一行既匹配 `processed`，又对应它从 {$topic} 拉取的消息
 problem-unrepeatable = 这个种子两次运行的过程不同，可能无法重放。某个命令依赖了未被模拟的因素，例如文件的时间
 fault-refused = 被拒绝，错误原文为 `{$error}`
-fault-postponed = 在 {$due} 时超出了 `[tolerate]` 的范围，推迟到 {$begun} 才开始
+fault-roll-unfinished = 没有完成。在 {$time} 时它仍在等待{$step ->
+    [turn] 轮到 {$name}
+    [stop] {" "}{$name} 停止
+    [start] 启动 {$name}
+    [sync] {" "}{$name} 重新同步
+   *[partitions] {" "}{$name} 分到分区
+    }
 fault-not-tolerated = 超出了 `[tolerate]` 的范围，始终没有开始
 fault-without-effect = 始终没有生效
 problem-of-fault = 故障 {$number}（`{$what}`{$line ->
     [0] {""}
    *[other] ，第 {$line} 行
     }）{$problem}
+postponed-faults = 故障 {$numbers} 因 `[tolerate]` 而推迟，在 {$times} 才开始
 late-faults = 负载在 {$time} 就已结束，故障 {$numbers} 在此之后才开始
 
 ## Changes that are more than a setting
 
 change-one-at-a-time = 逐台操作，间隔 {$gap}
+change-await-recovery = 等每台机器恢复后再停下一台（去掉 interval）
 change-clean-elections = 不要开启 Unclean 选举
 change-own-ids = 每个生产者使用单独的 transactional.id
 change-restart = 故障 {$fault} 结束后重启 Broker {$broker}

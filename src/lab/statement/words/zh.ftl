@@ -691,6 +691,7 @@ caveats =
     .unclean-loss = Unclean 选举会丢失新 Leader 缺少的所有已确认消息。
     .outlasts-run = 这比整个运行还长，可能只是推迟了问题。
     .wait-for-isr = 数据更多时，应等到所有分区的副本都同步。
+    .slower-roll = 滚动重启的时长将取决于机器恢复的快慢。
     .no-fencing = 同一任务的两个实例将不再互相隔离（fence），因此各自的工作不能重叠。
     .short-failures = 故障持续更久时，投递次数仍会用完。
     .group-pauses = 在此期间，消费组不会读取任何消息。

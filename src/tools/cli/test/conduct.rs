@@ -130,8 +130,9 @@ fn beyond<'a>(input: &FinalRecords, positions: impl Iterator<Item = (&'a Name, &
         raise(&mut reached, *partition, *offset);
     }
 
-    let waiting = input.keys().filter(|(partition, offset)| reached.get(partition) <= Some(offset));
-    waiting.count() as u64
+    let is_waiting =
+        |(partition, offset): &&(Name, i64)| reached.get(partition).is_none_or(|end| end <= offset);
+    input.keys().filter(is_waiting).count() as u64
 }
 
 fn raise(offsets: &mut BTreeMap<Name, i64>, partition: Name, offset: i64) {

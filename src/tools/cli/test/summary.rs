@@ -86,7 +86,13 @@ fn write_failure(text: &mut String, name: &str, run: &Run, look: Look) {
         text.push('\n');
     }
     write_applications(text, report, story, look);
-    *text += &format!("faultline run {} --seed {}\n\n", quote(&report.file), report.seed);
+
+    // No expectation of the saved scenario states a stop, so `faultline run` may pass it.
+    if run.stop.is_some() {
+        *text += &format!("To repeat it, add --incident {}\n\n", run.incident.name);
+    } else {
+        *text += &format!("faultline run {} --seed {}\n\n", quote(&report.file), report.seed);
+    }
 }
 
 impl Summary<'_> {

@@ -87,6 +87,9 @@ pub(super) fn missing_for(fault: &Fault) -> Option<String> {
         Action::Process(ProcessAction::ChangeAddress) => {
             Some(format!("`{}`: a name that can point to another address", action.name()))
         }
+        Action::Process(ProcessAction::RollingRestart(_)) => {
+            Some(format!("`{}`: servers that say when they have recovered", action.name()))
+        }
         Action::Process(ProcessAction::PowerLoss(Survivors { pages, entries })) => {
             if is_whole(*pages) && is_whole(*entries) {
                 return None;

@@ -12,17 +12,15 @@ mod series;
 mod setup;
 mod steps;
 
-use std::fmt::{Debug, Display};
-
 use faultline_scenario::calm::{required_of_brokers, required_of_client};
 use faultline_scenario::{Role, Scenario, Variant, calm};
 use proptest::prelude::*;
-use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, TestRng, TestRunner};
 
 use self::clients::{Group, Member};
 pub use self::series::Series;
 use self::setup::Setup;
+use super::dice::{Dice, Table};
 use crate::reparsed;
 
 /// No step takes this long.
@@ -148,63 +146,5 @@ fn make_calm(variant: &mut Variant) {
                 _ => workload.consumer_config_mut().expect(VALID).set(key, value).expect(VALID),
             }
         }
-    }
-}
-
-/// Draws from one strategy after another.
-struct Dice(TestRunner);
-
-impl Dice {
-    fn draw<T: Debug>(&mut self, from: impl Strategy<Value = T>) -> T {
-        from.new_tree(&mut self.0).expect("no strategy filters").current()
-    }
-
-    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
-        choices[self.draw(0..choices.len())].clone()
-    }
-
-    fn chance(&mut self, percent: u32) -> bool {
-        self.draw(0..100_u32) < percent
-    }
-
-    /// Sets each of these keys in half of all cases, to one of its values.
-    fn vary(&mut self, table: &mut Table, keys: &[(&str, &[&str])]) {
-        for (key, values) in keys {
-            if self.chance(50) {
-                table.config(key, self.pick(values));
-            }
-        }
-    }
-}
-
-/// One table of a scenario file.
-#[derive(Clone, Default)]
-struct Table {
-    lines: String,
-    config: Vec<String>,
-}
-
-impl Table {
-    /// Adds a text, a number or a list. Rust's debug format of these is also TOML.
-    fn set(&mut self, key: &str, value: impl Debug) -> &mut Table {
-        self.lines += &format!("{key} = {value:?}\n");
-        self
-    }
-
-    fn time(&mut self, key: &str, ms: u64) -> &mut Table {
-        self.set(key, format!("{ms}ms"))
-    }
-
-    fn config(&mut self, key: &str, value: impl Display) -> &mut Table {
-        self.config.push(format!("\"{key}\" = \"{value}\""));
-        self
-    }
-
-    fn text(&self, header: &str) -> String {
-        let mut text = format!("{header}\n{}", self.lines);
-        if !self.config.is_empty() {
-            text += &format!("config = {{ {} }}\n", self.config.join(", "));
-        }
-        text
     }
 }

@@ -95,7 +95,7 @@ impl Setup {
                 Profile::Groups => setup.has_group && !setup.has_share_group,
                 Profile::Transactions => setup.has_transactions,
                 Profile::Share => setup.has_share_group,
-                Profile::All | Profile::Calm | Profile::Mirror => true,
+                Profile::All | Profile::Calm | Profile::Production | Profile::Mirror => true,
             };
             if fits {
                 return setup;

@@ -1,14 +1,17 @@
 //! Reads the settings of `--set`, which are written as a Fix line prints them. They become the same
-//! edits of a scenario's text that an experiment makes.
+//! edits of a scenario's text that an experiment makes. So does each value of an axis in `[matrix]`
+//! that is no property of one kind of process.
 
 use faultline_config::{
     ConfigError, Scope, canonical_name, modelled, nearest, scopes_of, to_java, unknown_key,
 };
-use faultline_scenario::{Scenario, ScenarioError, ShareKey, split_label};
 use itertools::Itertools as _;
 use toml_edit::{Array, DocumentMut, Item, Value, table, value};
 
-use super::edit::{Edit, Place, tables};
+use crate::catalogue::{CLUSTER, TOLERATE, TOPIC, workload_keys};
+use crate::draft::sets_no_key;
+use crate::edit::{Edit, Place, tables};
+use crate::{Scenario, ScenarioError, ShareKey, split_label};
 
 /// These say whose key is meant, as in `[matrix]`.
 const PREFIXES: [(&str, Place); 4] = [
@@ -17,6 +20,38 @@ const PREFIXES: [(&str, Place); 4] = [
     ("producer.", Place::Producer),
     ("consumer.", Place::Consumer),
 ];
+
+const TOLERANCE: &str = "tolerate.";
+
+/// Why some settings give no scenario.
+pub(crate) enum Refusal {
+    /// A setting is unknown, or concerns nothing.
+    Setting(String),
+    /// The reader rejects the changed text.
+    Text(ScenarioError),
+}
+
+impl From<String> for Refusal {
+    fn from(sentence: String) -> Refusal {
+        Refusal::Setting(sentence)
+    }
+}
+
+impl Refusal {
+    /// The lines of an error are those of the changed text, which the user has never seen.
+    pub fn without_lines(&self) -> String {
+        let error = match self {
+            Refusal::Setting(sentence) => return sentence.clone(),
+            Refusal::Text(error) => error,
+        };
+
+        let sentences = error.diagnostics.iter().map(|diagnostic| match &diagnostic.help {
+            Some(help) => format!("{} ({help})", diagnostic.message),
+            None => diagnostic.message.clone(),
+        });
+        sentences.dedup().join("; ")
+    }
+}
 
 /// Returns the text and the scenario with all `overrides`. `original` was read from `text`.
 ///
@@ -27,44 +62,108 @@ pub fn with_overrides(
     text: &str,
     overrides: &[String],
 ) -> Result<(String, Scenario), String> {
-    // The opening comment belongs to the first table, which an edit may move.
-    let comments = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
-    let (claim, body) = text.split_at(comments.map(str::len).sum());
-    let mut document = body.parse::<DocumentMut>().map_err(|error| error.to_string())?;
+    let (claim, mut document) = claim_and_body(text)?;
     let matrix = document.remove("matrix").and_then(|matrix| matrix.into_table().ok());
     document.insert("matrix", Item::Table(matrix.unwrap_or_default()));
+    let selectors_before = selectors(&document);
 
+    let read = |mut changed: DocumentMut, edits: &[&Edit]| {
+        for edit in edits {
+            adjust_to_axes(edit, original, &mut changed);
+        }
+
+        let text = format!("{claim}{changed}");
+        let mut scenario = crate::parse(&original.name, &original.file, &text)?;
+        if selectors(&changed) < selectors_before {
+            let note = "--set leaves out variants with other values, so the expectations that name \
+                        those are not checked";
+            scenario.notes.push(note.to_owned());
+        }
+        Ok((text, scenario))
+    };
+
+    let settings = overrides.iter().flat_map(|it| it.split(" and ")).collect_vec();
+    with_settings(document, &settings, "--set", read).map_err(|refusal| refusal.without_lines())
+}
+
+/// Splits off the opening comment. It belongs to the first table, which an edit may move.
+pub(crate) fn claim_and_body(text: &str) -> Result<(&str, DocumentMut), String> {
+    let is_opening = |line: &&str| line.starts_with('#') || line.trim().is_empty();
+    let comments = text.split_inclusive('\n').take_while(is_opening);
+    let (claim, body) = text.split_at(comments.map(str::len).sum());
+    Ok((claim, body.parse::<DocumentMut>().map_err(|error| error.to_string())?))
+}
+
+/// Writes the settings into a document that has a `[matrix]`, and returns the first meaning of them
+/// that `read` accepts. A note names `origin` as their source.
+pub(crate) fn with_settings(
+    mut document: DocumentMut,
+    settings: &[&str],
+    origin: &str,
+    read: impl Fn(DocumentMut, &[&Edit]) -> Result<(String, Scenario), ScenarioError>,
+) -> Result<(String, Scenario), Refusal> {
     let mut readings = Vec::new();
-    for setting in overrides.iter().flat_map(|it| it.split(" and ")) {
-        match setting.trim().strip_prefix("tolerate.") {
+    for setting in settings {
+        match setting.trim().strip_prefix(TOLERANCE) {
             Some(setting) => set_tolerance(setting, &mut document)?,
-            None => readings.push(readings_of(setting.trim(), original, &document)?),
+            None => readings.push(readings_of(setting.trim(), &mut document)?),
         }
     }
 
     // One setting may be valid only with another, so the reader checks them together.
     let mut first_error = None;
     for reading in readings.iter().multi_cartesian_product() {
+        let edits = reading.iter().copied().flatten().collect_vec();
         let mut changed = document.clone();
-        for edit in reading.iter().copied().flatten() {
-            apply(edit, original, &mut changed)?;
+        for edit in &edits {
+            let refusal = || format!("`{}` cannot be set in this file", edit.key);
+            edit.apply(&mut changed).ok_or_else(refusal)?;
         }
 
-        let text = format!("{claim}{changed}");
-        match faultline_scenario::parse(&original.name, &original.file, &text) {
-            Ok(mut scenario) => {
-                scenario.notes.extend(reading.iter().filter_map(|edits| note_on_places(edits)));
-                if selectors(&changed) < selectors(&document) {
-                    let note = "--set leaves out variants with other values, so the expectations \
-                                that name those are not checked";
-                    scenario.notes.push(note.to_owned());
-                }
+        match read(changed, &edits) {
+            Ok((text, mut scenario)) => {
+                let notes = reading.iter().filter_map(|edits| note_on_places(origin, edits));
+                scenario.notes.extend(notes);
                 return Ok((text, scenario));
             }
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(without_lines(&first_error.expect("each setting has a reading")))
+    Err(Refusal::Text(first_error.expect("each setting has a reading")))
+}
+
+/// Whether the values of an axis are written into the text. The reader itself applies a property
+/// that only servers or only clients have, and the axes that set no key.
+pub(crate) fn is_edited_axis(axis: &str) -> bool {
+    if sets_no_key(axis) || ShareKey::named(axis).is_some() {
+        return false;
+    }
+
+    let scopes = scopes_of(axis);
+    if !scopes.is_empty() {
+        let is_of_clients = |scope: &Scope| matches!(scope, Scope::Producer | Scope::Consumer);
+        return !scopes.iter().map(is_of_clients).all_equal();
+    }
+
+    match axis.split_once('.') {
+        Some(("broker" | "producer" | "consumer", key)) if !scopes_of(key).is_empty() => false,
+        Some(("topic", key)) if !scopes_of(key).is_empty() => {
+            scopes_of(key).contains(&Scope::Topic)
+        }
+        _ => names_of_file_keys().iter().any(|name| name == axis),
+    }
+}
+
+/// The keys of scenario files, in each spelling that `--set` and `[matrix]` take.
+pub(crate) fn names_of_file_keys() -> Vec<String> {
+    let mut names = vec!["replication.factor".to_owned()];
+    for (place, key) in keys_of_files() {
+        let prefixes = PREFIXES.iter().filter(|(_, of_prefix)| *of_prefix == place);
+        names.push(key.to_owned());
+        names.extend(prefixes.map(|(prefix, _)| format!("{prefix}{key}")));
+    }
+    names.extend(TOLERATE.names().iter().map(|key| format!("{TOLERANCE}{key}")));
+    names
 }
 
 /// Writes `racks=1` or `kinds=crash,pause` into `[tolerate]`. No experiment changes that table, so
@@ -75,6 +174,13 @@ fn set_tolerance(setting: &str, document: &mut DocumentMut) -> Result<(), String
     };
 
     let text = text.trim();
+    if let Some(axis) = document["matrix"]
+        .as_table_mut()
+        .and_then(|matrix| matrix.get_mut(&format!("{TOLERANCE}{}", key.trim())))
+    {
+        *axis = value(Array::from_iter([text]));
+    }
+
     let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
     let new = text.parse::<Value>().unwrap_or_else(|_| words.collect());
 
@@ -84,14 +190,14 @@ fn set_tolerance(setting: &str, document: &mut DocumentMut) -> Result<(), String
 
 /// What a setting can mean: all places that have its key, or else one of them. For example, only
 /// consumers accept `on-error=retry`.
-fn readings_of(
-    setting: &str,
-    original: &Scenario,
-    document: &DocumentMut,
-) -> Result<Vec<Vec<Edit>>, String> {
+fn readings_of(setting: &str, document: &mut DocumentMut) -> Result<Vec<Vec<Edit>>, String> {
+    let topics = tables(document, "topic");
+    let names = topics.iter().filter_map(|topic| topic.get("name")?.as_str());
+    let names = names.map(str::to_owned).collect_vec();
+
     let mut edits = edits_of(setting)?;
     for edit in &mut edits {
-        edit.topics = original.variants[0].topics.iter().map(|it| it.name.clone()).collect();
+        edit.topics.clone_from(&names);
     }
 
     edits.retain(|edit| has_subject(edit, document));
@@ -107,7 +213,7 @@ fn readings_of(
 }
 
 /// An edit for each place that has the key of a setting.
-fn edits_of(setting: &str) -> Result<Vec<Edit>, String> {
+pub(crate) fn edits_of(setting: &str) -> Result<Vec<Edit>, String> {
     let Some((key, value)) = setting.split_once('=') else {
         return Err(format!("`{setting}` is not KEY=VALUE; to change a fault, edit the file"));
     };
@@ -188,7 +294,7 @@ fn places_of(key: &str) -> Vec<Place> {
     }
 
     if places.is_empty() {
-        let same = keys_of_files().into_iter().filter(|(_, known)| known == key);
+        let same = keys_of_files().into_iter().filter(|(_, known)| *known == key);
         places.extend(same.map(|(place, _)| place));
     }
     places.dedup();
@@ -196,22 +302,14 @@ fn places_of(key: &str) -> Vec<Place> {
 }
 
 /// The keys of scenario files that an edit can set.
-fn keys_of_files() -> Vec<(Place, String)> {
-    let schema = faultline_scenario::schema();
-    let top = &schema["properties"];
-    let mut forms = vec![(Place::Cluster, &top["cluster"]), (Place::Topic, &top["topic"]["items"])];
-    for workload in top["workload"]["items"]["allOf"].as_array().expect("workloads have kinds") {
-        match workload["if"]["properties"]["kind"]["const"].as_str() {
-            Some("produce") => forms.push((Place::Producer, &workload["then"])),
-            Some("consume" | "share") => forms.push((Place::Consumer, &workload["then"])),
-            _ => {}
-        }
-    }
-
+fn keys_of_files() -> Vec<(Place, &'static str)> {
     let mut keys = Vec::new();
-    for (place, form) in forms {
-        let names = form["properties"].as_object().expect("a table has keys").keys();
-        keys.extend(names.map(|name| (place, name.clone())));
+    keys.extend(CLUSTER.names().into_iter().map(|name| (Place::Cluster, name)));
+    keys.extend(TOPIC.names().into_iter().map(|name| (Place::Topic, name)));
+    for (place, kind) in
+        [(Place::Producer, "produce"), (Place::Consumer, "consume"), (Place::Consumer, "share")]
+    {
+        keys.extend(workload_keys(kind).map(|key| (place, key.name)));
     }
     keys
 }
@@ -224,8 +322,7 @@ fn why_unknown(key: &str) -> String {
         }
     }
 
-    let of_files = keys_of_files();
-    let mut known = of_files.iter().map(|(_, name)| name.as_str()).collect_vec();
+    let mut known = keys_of_files().into_iter().map(|(_, name)| name).collect_vec();
     for property in Scope::ALL.into_iter().flat_map(modelled) {
         known.push(property.name);
     }
@@ -244,9 +341,8 @@ fn has_subject(edit: &Edit, document: &DocumentMut) -> bool {
     probe.apply(&mut changed).is_some() && changed.to_string() != document.to_string()
 }
 
-fn apply(edit: &Edit, original: &Scenario, document: &mut DocumentMut) -> Result<(), String> {
-    edit.apply(document).ok_or_else(|| format!("`{}` cannot be set in this file", edit.key))?;
-
+/// Makes the matrix and the expectations fit an edit that was applied.
+fn adjust_to_axes(edit: &Edit, original: &Scenario, document: &mut DocumentMut) {
     // Expectations may name the implicit axis `acks`, so it must remain an axis.
     if edit.key == "acks" && original.matrix.iter().any(|axis| axis.name == "acks") {
         for workload in tables(document, "workload") {
@@ -263,7 +359,6 @@ fn apply(edit: &Edit, original: &Scenario, document: &mut DocumentMut) -> Result
             remove_other_expectations(document, &axis.name, &edit.value);
         }
     }
-    Ok(())
 }
 
 /// The number of lines in `[expect]`.
@@ -283,19 +378,10 @@ fn remove_other_expectations(document: &mut DocumentMut, axis: &str, value: &str
     }
 }
 
-fn note_on_places(edits: &[Edit]) -> Option<String> {
+fn note_on_places(origin: &str, edits: &[Edit]) -> Option<String> {
     let [first, _, ..] = edits else { return None };
 
     let changed = PREFIXES.iter().filter(|(_, place)| edits.iter().any(|it| it.place == *place));
     let names = changed.map(|(prefix, _)| format!("{prefix}{}", first.key)).join(" and ");
-    Some(format!("--set changes {names}; use one of these names to change only that"))
-}
-
-/// The lines of an error are those of the changed text, which the user has never seen.
-fn without_lines(error: &ScenarioError) -> String {
-    let sentences = error.diagnostics.iter().map(|diagnostic| match &diagnostic.help {
-        Some(help) => format!("{} ({help})", diagnostic.message),
-        None => diagnostic.message.clone(),
-    });
-    sentences.dedup().join("; ")
+    Some(format!("{origin} changes {names}; use one of these names to change only that"))
 }

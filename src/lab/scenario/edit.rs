@@ -1,0 +1,253 @@
+//! Applies a change to the text of a scenario, as its author would. The reader of scenarios then
+//! checks the result, and settles the defaults that depend on the changed key.
+
+use faultline_config::{ClientProfile, Scope, canonical_name, scopes_of};
+use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, TableLike, Value, value};
+
+use crate::overrides::{edits_of, is_edited_axis};
+use crate::{Role, Sharing, Variant, Workload};
+
+/// The table that a key belongs to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Place {
+    Cluster,
+    Topic,
+    Producer,
+    Consumer,
+    Mirror,
+    /// The brokers of the mirror's target.
+    Remote,
+}
+
+impl Place {
+    pub fn is_of_source(self) -> bool {
+        !matches!(self, Place::Mirror | Place::Remote)
+    }
+}
+
+/// Sets one key. A key with a dot is a property of Kafka, and any other key is one of scenario
+/// files.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Edit {
+    pub place: Place,
+    pub key: String,
+    pub value: String,
+    /// The topics that are changed, or whose clients are.
+    pub topics: Vec<String>,
+    /// The groups whose members are changed. If there is none, all consumers of the topics are.
+    pub groups: Vec<String>,
+    pub caveat: Option<&'static str>,
+}
+
+/// The entries of an array of tables, which a scenario may also write inline.
+pub fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Vec<&'a mut dyn TableLike> {
+    match document.get_mut(name) {
+        Some(Item::ArrayOfTables(tables)) => tables.iter_mut().map(|table| table as _).collect(),
+        Some(Item::Value(Value::Array(all))) => {
+            all.iter_mut().filter_map(|it| Some(it.as_inline_table_mut()? as _)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+impl Edit {
+    pub fn new(place: Place, key: &str, value: &str) -> Edit {
+        Edit {
+            place,
+            key: key.into(),
+            value: value.into(),
+            topics: Vec::new(),
+            groups: Vec::new(),
+            caveat: None,
+        }
+    }
+
+    fn concerns(&self, group: &str) -> bool {
+        self.groups.is_empty() || self.groups.iter().any(|it| it == group)
+    }
+
+    /// Whether it changes this topic or one of its clients. A member has the same settings for all
+    /// of its topics.
+    pub fn reaches(&self, topic: &str, variant: &Variant) -> bool {
+        let is_named = self.topics.iter().any(|it| it == topic);
+        let is_changed_reader = |workload: &Workload| {
+            workload.has_topic(topic)
+                && workload.membership().is_some_and(|member| self.concerns(&member.group))
+                && self.topics.iter().any(|named| workload.has_topic(named))
+        };
+
+        match self.place {
+            Place::Cluster | Place::Mirror | Place::Remote => false,
+            Place::Topic | Place::Producer => is_named,
+            Place::Consumer => is_named || variant.workloads.iter().any(is_changed_reader),
+        }
+    }
+
+    /// Whether the key is a property of Kafka, and not a key of scenario files.
+    pub fn is_property(&self) -> bool {
+        self.key.contains('.') || ["retries", "acks"].contains(&self.key.as_str())
+    }
+
+    /// Whether it gives clients a key that both producers and consumers have.
+    pub fn has_shared_key(&self) -> bool {
+        let scopes = scopes_of(&self.key);
+        matches!(self.place, Place::Producer | Place::Consumer)
+            && scopes.contains(&Scope::Producer)
+            && scopes.contains(&Scope::Consumer)
+    }
+
+    /// The libraries of the clients whose setting this changes.
+    pub fn clients<'a>(
+        &'a self,
+        variant: &'a Variant,
+    ) -> impl Iterator<Item = &'static ClientProfile> + 'a {
+        variant.workloads.iter().filter(|it| self.is_meant_for(it)).filter_map(Workload::client)
+    }
+
+    /// Whether it asks for a new value in this workload.
+    pub fn is_meant_for(&self, workload: &Workload) -> bool {
+        let place = match workload.role {
+            Role::Producer { .. } => Place::Producer,
+            Role::Consumer { .. } | Role::GroupMember { .. } | Role::ShareMember { .. } => {
+                Place::Consumer
+            }
+            Role::Program { .. } | Role::Command { .. } | Role::Companion { .. } => return false,
+        };
+
+        let [own, _] = workload.entries(None);
+        place == self.place
+            && workload.membership().is_none_or(|member| self.concerns(&member.group))
+            && self.topics.iter().any(|topic| workload.uses(topic))
+            && own.get(self.key.as_str()) != Some(&self.value)
+    }
+
+    pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {
+        let scope = match self.place {
+            Place::Cluster | Place::Topic | Place::Mirror | Place::Remote => Scope::Broker,
+            Place::Producer => Scope::Producer,
+            Place::Consumer => Scope::Consumer,
+        };
+        let is_same = |key: &str| canonical_name(scope, key) == canonical_name(scope, &self.key);
+
+        let matrix = document["matrix"].as_table_mut()?;
+        let is_axis = |axis: &str| match self.place {
+            Place::Mirror => axis.strip_prefix("mirror.") == Some(&self.key),
+            place if is_edited_axis(axis) => edits_of(&format!("{axis}={}", self.value))
+                .is_ok_and(|edits| edits.iter().any(|it| it.place == place && is_same(&it.key))),
+            place => place.is_of_source() && is_same(axis),
+        };
+        if let Some((_, values)) = matrix.iter_mut().find(|(axis, _)| is_axis(axis)) {
+            *values = value(Array::from_iter([self.value.as_str()]));
+            return Some(());
+        }
+
+        let pinned = matrix
+            .get("client")
+            .and_then(|values| Some(values.as_array()?.get(0)?.as_str()?.to_owned()));
+        let (name, kind, subject) = match self.place {
+            Place::Cluster => {
+                let cluster = document.entry("cluster").or_insert(Item::Table(Table::new()));
+                return self.set(cluster.as_table_like_mut()?, is_same);
+            }
+            Place::Mirror => {
+                let mirror = document.get_mut("mirror")?.as_table_like_mut()?;
+                return self.set(mirror, |key| key == self.key);
+            }
+            Place::Remote => {
+                return self.set(document.get_mut("remote")?.as_table_like_mut()?, is_same);
+            }
+            Place::Topic => ("topic", None, "name"),
+            Place::Producer => ("workload", Some("produce"), "topic"),
+            Place::Consumer => ("workload", Some("consume"), "topic"),
+        };
+
+        for table in tables(document, name) {
+            let text = |key: &str| table.get(key).and_then(Item::as_str);
+            let own_kind = match text("kind") {
+                Some("share") if Sharing::has_key(&self.key) => Some("consume"),
+                Some("share") => None,
+                Some("consume") if Sharing::is_own_key(&self.key) => continue,
+                other => other,
+            };
+            if own_kind != kind {
+                continue;
+            }
+
+            let matches_group = text("group").is_none_or(|group| self.concerns(group));
+            let matches_topic = self
+                .topics
+                .iter()
+                .any(|topic| has_text(table.get(subject), topic) || text("output") == Some(topic));
+            let client = text("client").or(pinned.as_deref()).and_then(ClientProfile::named);
+            let is_supported =
+                client.is_none_or(|client| client.has(&self.key) || !self.is_property());
+            // A consumer without a group has no keys of members.
+            let is_member_key = self.place == Place::Consumer && !self.key.contains('.');
+            let lacks_group = is_member_key && !table.contains_key("group");
+            if matches_group && matches_topic && is_supported && !lacks_group {
+                self.set(table, is_same)?;
+            }
+        }
+        Some(())
+    }
+
+    fn set(&self, table: &mut dyn TableLike, is_same: impl Fn(&str) -> bool) -> Option<()> {
+        if self.key == "replication-factor" {
+            let partitions = table
+                .remove("replicas")
+                .and_then(|replicas| Some(replicas.as_array()?.len() as i64));
+            if let Some(partitions) = partitions {
+                table.insert("partitions", value(partitions));
+            }
+        }
+
+        if self.value == "never" {
+            table.remove(&self.key);
+            return Some(());
+        }
+
+        let config =
+            table.entry("config").or_insert(value(InlineTable::new())).as_table_like_mut()?;
+        // An application that commits by hand switches automatic commits off.
+        let is_same = |key: &str| {
+            is_same(key)
+                || (self.key == "commit"
+                    && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
+        };
+        remove_all(config, "", &is_same);
+
+        let typed = match self.value.parse::<Value>() {
+            _ if self.key == "defects" => Value::Array(Array::new()),
+            Ok(number @ (Value::Integer(_) | Value::Boolean(_))) => number,
+            Ok(number @ Value::Float(_)) if self.key == "rate" => number,
+            Ok(_) | Err(_) => Value::from(self.value.as_str()),
+        };
+        if self.key.contains('.') || self.key == "retries" {
+            config.insert(&self.key, value(typed));
+        } else {
+            table.insert(&self.key, value(typed));
+        }
+        Some(())
+    }
+}
+
+/// Whether an item is this text, or a list that has it.
+fn has_text(item: Option<&Item>, text: &str) -> bool {
+    let Some(item) = item else { return false };
+    match item.as_array() {
+        Some(list) => list.iter().any(|value| value.as_str() == Some(text)),
+        None => item.as_str() == Some(text),
+    }
+}
+
+/// Removes the properties that match. TOML reads a name with dots and without quotes as nested
+/// tables.
+fn remove_all(config: &mut dyn TableLike, prefix: &str, matches: &dyn Fn(&str) -> bool) {
+    for key in Vec::from_iter(config.iter().map(|(key, _)| key.to_owned())) {
+        match config.get_mut(&key).and_then(Item::as_table_like_mut) {
+            Some(nested) => remove_all(nested, &format!("{prefix}{key}."), matches),
+            None if matches(&format!("{prefix}{key}")) => _ = config.remove(&key),
+            None => {}
+        }
+    }
+}

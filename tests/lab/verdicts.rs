@@ -1,0 +1,125 @@
+//! Ordinary files that once got a wrong verdict or a false cause.
+
+use faultline_fuzz::second_opinion;
+use faultline_judge::{Judge, RunOutcome, examine};
+use faultline_report::{Check, Expectations, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict};
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{Scenario, parse};
+
+fn text_of(name: &str) -> String {
+    std::fs::read_to_string(format!("tests/fixtures/verdicts/{name}.toml")).unwrap()
+}
+
+fn read(text: &str) -> Scenario {
+    parse("case", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
+}
+
+/// Also checks that the run shows no bug, and that its figures and statements are true.
+fn judged(text: &str) -> (JudgedRun, RunOutcome) {
+    let scenario = read(text);
+    let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+    let run = JudgedRun::of(&scenario, 0, &outcome);
+
+    assert_eq!(examine(&outcome), None);
+    assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &run), None);
+    assert_eq!(second_opinion::check_statements(&scenario, &outcome).err(), None);
+    (run, outcome)
+}
+
+fn modes_of(text: &str, harm: Harm) -> Vec<Mode> {
+    let (run, _) = judged(text);
+    run.modes.iter().filter(|found| found.harm == harm).filter_map(|found| found.mode).collect()
+}
+
+#[test]
+fn the_loss_of_a_standby_controller_is_not_the_loss_of_all() {
+    assert_eq!(modes_of(&text_of("standby"), Harm::WriteOutage)[0], Mode::LeaderFailover);
+
+    // The crashed broker leads one partition and follows in the others. All wait for its fencing.
+    let of_zone = modes_of(&text_of("zone-crash"), Harm::WriteOutage);
+    assert!(matches!(of_zone[0], Mode::LeaderFailover | Mode::WaitingForFollower), "{of_zone:?}");
+    assert!(!of_zone.contains(&Mode::NoController));
+
+    let of_all = text_of("standby").replace("follower(controllers, 1)", "controllers");
+    assert_eq!(modes_of(&of_all, Harm::WriteOutage)[0], Mode::NoController);
+}
+
+#[test]
+fn a_member_without_a_valid_position_dies() {
+    let text = text_of("out-of-range-crash-loop");
+    assert!(judged(&text).0.conclusion.expectations[0].has_failed());
+    assert_eq!(modes_of(&text, Harm::FatalError), [Mode::NoResetPolicy]);
+}
+
+#[test]
+fn no_limit_on_a_group_is_met_while_its_records_cannot_be_read() {
+    let limits = ["unprocessed = 0", "skipped = 0", "processing-delay = '< 1h'"];
+    let text = text_of("stuck-behind-transaction").replace(limits[0], &limits.join(", "));
+    let (run, _) = judged(&text);
+
+    assert_eq!(run.conclusion.verdict, Verdict::Unexpected);
+    assert_eq!(run.conclusion.expectations.len(), limits.len());
+    for expectation in &run.conclusion.expectations {
+        assert_eq!(
+            expectation.check,
+            Check::Unchecked(Obstacle::Unreadable(70)),
+            "{expectation:?}"
+        );
+    }
+}
+
+#[test]
+fn three_controllers_without_disks_may_lose_the_cluster_and_one_of_them_may_not() {
+    let text = text_of("metadata-not-persistent");
+    assert_eq!(modes_of(&text, Harm::Lost), [Mode::ClusterMetadataLost]);
+
+    // Each voter has copied the metadata before the next one loses its disk.
+    let mut in_turn = text.replace("disk(controllers)", "disk(controller(1))");
+    for (at, id) in [(60, 2), (100, 3)] {
+        in_turn += &faultline_scenario::fault_table(
+            &format!("at = '{at}s'"),
+            "disk-replace",
+            &format!("disk(controller({id}))"),
+            "5s",
+        );
+    }
+    let (run, outcome) = judged(&in_turn);
+    assert_eq!(run.figures.figure(Figure::Lost), Some(0));
+    assert!(!Judge::of(&outcome).has_lost_metadata());
+}
+
+#[test]
+fn a_final_read_that_takes_no_time_counts() {
+    let (run, _) = judged(&text_of("no-latency"));
+    assert_eq!(run.figures.figure(Figure::Lost), Some(0));
+    assert_eq!(run.conclusion.verdict, Verdict::AsExpected);
+}
+
+#[test]
+fn a_session_below_the_heartbeat_is_named_and_is_no_bug() {
+    let text = text_of("short-session");
+    assert_eq!(modes_of(&text, Harm::WriteOutage)[0], Mode::SessionTooShort);
+
+    let notes = read(&text).notes.concat();
+    assert!(notes.contains("session.timeout.ms=400") && notes.contains("interval.ms=2000"));
+}
+
+#[test]
+fn a_run_ends_although_a_paused_broker_cannot_finish_its_shutdown() {
+    let text = "# The pause has no end.
+        topic = [{ name = 't', replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', records = 20, rate = 10 }]
+        fault = [
+            { at = '1s', do = 'pause', target = 'broker(2)' },
+            { at = '2s', do = 'controlled-shutdown', target = 'broker(2)', for = '5s' },
+        ]
+        expect.'*' = { lost = 0 }";
+    assert_eq!(judged(text).0.conclusion.result_of_expectations(), Expectations::Met);
+}
+
+#[test]
+fn an_operators_first_file_is_accepted_as_it_is() {
+    let wish = read(&text_of("wish"));
+    let factors = wish.variants.iter().map(|variant| variant.topics[0].replication_factor);
+    assert_eq!(Vec::from_iter(factors), [2, 3, 2, 3]);
+}
