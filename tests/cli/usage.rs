@@ -453,7 +453,7 @@ fn a_new_scenario_runs_and_replaces_no_file() {
     )
     .replace("\n  ", " ");
     assert!(
-        told.contains("12.436s Broker 2 was elected") && !told.contains("Broker 1 was elected"),
+        told.contains("13.809s Broker 2 was elected") && !told.contains("Broker 1 was elected"),
         "{told}"
     );
 

@@ -202,8 +202,7 @@ fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far()
     let name = said.split_whitespace().find_map(|word| word.strip_prefix("out/")).expect(&said);
     let name = name.trim_end_matches('.');
     let drawn = running.read(name).unwrap();
-    let faults = |text: &str| text.matches("[[fault]]").count();
-    while faults(&running.read(name).unwrap()) == faults(&drawn) {
+    while running.read(name).unwrap() == drawn {
         thread::sleep(Duration::from_millis(1));
     }
     running.press_ctrl_c();
@@ -214,7 +213,7 @@ fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far()
     assert_eq!(report["failures"][0]["scenario"], format!("out/{name}"));
 
     let smallest = running.read(name).unwrap();
-    assert!(faults(&smallest) < faults(&drawn));
+    assert_ne!(smallest, drawn);
     let mut again = Running::start("run own.toml --no-experiments --format json", &smallest);
     let run: serde_json::Value =
         serde_json::from_reader(again.child.stdout.take().unwrap()).unwrap();

@@ -353,15 +353,16 @@ fn a_waiting_fault_does_not_reorder_another_fault_and_a_send_at_the_same_instant
 }
 
 #[test]
-fn a_file_whose_own_fault_had_to_wait_does_not_pass_until_it_has_that_time() {
+fn a_file_whose_own_fault_had_to_wait_passes_with_a_warning_until_it_has_that_time() {
     let rest = "tolerate.racks = 1\n\
                 fault = [{ at = '1s', do = 'crash', target = 'rack(a)', for = '1s' }, \
                 { at = '2s', do = 'crash', target = 'rack(b)', for = '1s' }]";
     let written = scenario(THREE_RACKS, rest);
     let fixed = as_admitted(&written, &run(&written)).unwrap();
 
-    let verdicts = [written, fixed].map(|it| JudgedRun::of(&it, 0, &run(&it)).conclusion.verdict);
-    assert_eq!(verdicts, [Verdict::Unexpected, Verdict::AsExpected]);
+    let conclusions = [written, fixed].map(|it| JudgedRun::of(&it, 0, &run(&it)).conclusion);
+    assert_eq!(conclusions.each_ref().map(|it| it.verdict), [Verdict::AsExpected; 2]);
+    assert_ne!(conclusions[0].warning, conclusions[1].warning);
 }
 
 #[test]

@@ -129,6 +129,26 @@ fn a_deployment_closes_each_member_and_repeats_nothing() {
 }
 
 #[test]
+fn only_the_members_that_run_get_a_turn_or_a_signal() {
+    let with_member = |keys: &str| {
+        let member = format!("{{ kind = 'consume', topic = 't', group = 'g', {keys} }},\n]\n");
+        CLUSTER.strip_suffix("]\n").unwrap().to_owned() + &member
+    };
+
+    for keys in ["start = '80s'", "end = 'stop', end-at = '1s'"] {
+        let (run, outcome) = judged(&with_faults(&with_member(keys), &[&roll_of("group(g)")]));
+        assert_eq!(run.conclusion.verdict, Verdict::AsExpected, "{keys}");
+        assert_eq!(turns(&outcome).len(), 3, "{keys}");
+    }
+
+    for action in ["do = 'restart'", "do = 'controlled-shutdown', for = '1s'"] {
+        let early = format!("at = '2s', target = 'client(consumer-4)', {action}");
+        let (_, outcome) = judged(&with_faults(&with_member("start = '20s'"), &[&early]));
+        assert!(ends(&outcome).is_empty(), "{action}");
+    }
+}
+
+#[test]
 fn a_member_stops_cleanly_or_is_restarted() {
     let only_member = CLUSTER.replace("clients = 3, ", "");
     let cases: [(&[&str], &[bool], bool); 5] = [
@@ -159,13 +179,15 @@ fn a_roll_that_cannot_go_on_says_what_it_waits_for() {
         ("pause", "broker(2)", RollWait::Stop("broker-2".into())),
         ("isolate", "client(consumer-2)", RollWait::Recovery("consumer-2".into())),
     ];
-    for cluster in [CLUSTER, &endless] {
+    for cluster in [&CLUSTER.replace("90s", "150s"), &endless] {
         for (action, target, wait) in &cases {
             let rolled = if target.starts_with("broker") { "brokers" } else { "group(g)" };
             let obstacle = format!("at = '1s', do = '{action}', target = '{target}'");
             let (run, _) = judged(&with_faults(cluster, &[&roll_of(rolled), &obstacle]));
 
-            assert_eq!(run.faults[0].unfinished.as_ref(), Some(wait));
+            let unfinished = run.faults[0].unfinished.as_ref().unwrap();
+            assert_eq!(unfinished.wait, *wait);
+            assert_eq!(unfinished.has_given_up, *cluster == endless);
             assert_eq!(run.conclusion.verdict, Verdict::Unexpected);
         }
     }
@@ -189,7 +211,8 @@ fn a_fault_that_waits_for_the_budget_fails_the_run_only_if_it_never_begins() {
     let (run, outcome) = within_budget(&[&hasty]);
     assert_eq!(run.conclusion.verdict, Verdict::AsExpected);
     assert_eq!(smallest_isr(&outcome), 2);
+    assert!(run.conclusion.warning.is_some());
 
     let (run, _) = within_budget(&[&roll_of("brokers"), &crash(3, "")]);
-    assert_eq!(run.faults[0].unfinished, Some(RollWait::Turn("broker-1".into())));
+    assert_eq!(run.faults[0].unfinished.clone().unwrap().wait, RollWait::Budget("broker-1".into()));
 }

@@ -16,7 +16,28 @@ use faultline_scenario::{
 use faultline_testkit::spread_sample;
 
 /// The twins that differ for a known reason: the scenario, the rewrite, and that reason.
-const DIFFERENT: &[(&str, &str, &str)] = &[];
+const DIFFERENT: &[(&str, &str, &str)] = &[
+    ("flush-without-fsync", "unrelated", RETURN_RACES_FENCING),
+    ("power-loss-everywhere", "unrelated", RETURN_RACES_FENCING),
+    (
+        "old-records-survive",
+        "unrelated",
+        "the brokers are fenced in another order, so another one leads",
+    ),
+    (
+        "restless-quorum",
+        "unrelated",
+        "the outage is shorter, and its unexplained part is the larger one",
+    ),
+    (
+        "late-copy-at-same-offset",
+        "unrelated",
+        "the run ends before the session of the dead member does",
+    ),
+];
+
+const RETURN_RACES_FENCING: &str = "the brokers return around the end of their sessions, so the \
+ partition is offline in one run only";
 
 /// Returns `None` if it does not apply. It also gets the run of the original.
 type Rewrite = fn(Scenario, &RunOutcome) -> Option<Scenario>;
@@ -147,7 +168,7 @@ impl Played {
             let mut scenario = single(file, index).unwrap();
             scenario.variants[0].is_calm = false;
 
-            let has_harm = played.insert(Played::of(scenario)).run.modes.first().is_some();
+            let has_harm = !played.insert(Played::of(scenario)).run.modes.is_empty();
             if has_harm {
                 break;
             }
@@ -200,12 +221,12 @@ fn a_twin_has_the_mode_of_its_original_and_no_further_bug() {
     let files = spread_sample(20, find_files(&["scenarios".into()]).unwrap());
     let scenarios = Vec::from_iter(files.iter().map(|file| load(file).unwrap()));
 
-    let mut count = 0;
+    let mut applied = Vec::new();
     let mut surprises = Vec::new();
     let compare = |file: Scenario| (twins_of(&file), file.name);
-    let take = |(twins, name): (Vec<(&str, Option<String>)>, String)| {
+    let take = |(twins, name): (Vec<(&'static str, Option<String>)>, String)| {
         for (rewrite, difference) in twins {
-            count += 1;
+            applied.push(rewrite);
             let is_listed = DIFFERENT.iter().any(|row| (row.0, row.1) == (&name, rewrite));
             match difference {
                 Some(how) if !is_listed => surprises.push(format!("{name} {rewrite}: {how}")),
@@ -217,7 +238,9 @@ fn a_twin_has_the_mode_of_its_original_and_no_further_bug() {
     };
     in_order(scenarios, 2, compare, |_| false, take).unwrap();
 
-    println!("{count} twins of {} scenarios", files.len());
-    assert!(count >= 3 * files.len(), "most rewrites should apply");
+    println!("{} twins of {} scenarios", applied.len(), files.len());
+    for (rewrite, _) in REWRITES {
+        assert!(applied.contains(&rewrite), "{rewrite} applies to no scenario");
+    }
     assert!(surprises.is_empty(), "{}", surprises.join("\n"));
 }

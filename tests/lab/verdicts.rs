@@ -59,13 +59,21 @@ fn no_limit_on_a_group_is_met_while_its_records_cannot_be_read() {
 
     assert_eq!(run.conclusion.verdict, Verdict::Unexpected);
     assert_eq!(run.conclusion.expectations.len(), limits.len());
+    assert_eq!(run.conclusion.expectations[0].check, Check::Unchecked(Obstacle::Unreadable(70)));
     for expectation in &run.conclusion.expectations {
-        assert_eq!(
-            expectation.check,
-            Check::Unchecked(Obstacle::Unreadable(70)),
-            "{expectation:?}"
-        );
+        assert!(!expectation.is_checked(), "{expectation:?}");
     }
+}
+
+#[test]
+fn an_unreadable_topic_does_not_concern_the_group_of_another() {
+    let other = "[[topic]]\nname = 'other'\nreplicas = [[3]]
+        [[workload]]\nkind = 'produce'\ntopic = 'other'\nrecords = 5\nacks = 'all'\nstart = '60s'
+        [expect]";
+    let text = text_of("stuck-behind-transaction")
+        .replace("topic = \"orders\"\ngroup", "topic = \"other\"\ngroup")
+        .replace("[expect]", other);
+    assert_eq!(judged(&text).0.conclusion.expectations[0].check, Check::Met);
 }
 
 #[test]

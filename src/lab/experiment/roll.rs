@@ -11,7 +11,6 @@ use faultline_scenario::{
 };
 use faultline_trace::broker_of;
 use faultline_verdict::JudgedRun;
-use itertools::Itertools as _;
 use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
 use crate::edit::{add_fault, tables};
@@ -53,9 +52,7 @@ pub(crate) fn is_planned(fault: &Fault) -> bool {
 /// Postpones each planned stop that begins before the previous machine has been back for [`GAP`].
 /// A `rolling-restart` can wait by itself, so it only loses its interval.
 pub(crate) fn one_at_a_time(variant: &Variant, run: &JudgedRun) -> Option<Procedure> {
-    let is_hasty = |fault: &Fault| fault.action.roll().is_some_and(|roll| roll.interval.is_some());
-    let hasty = variant.faults.iter().positions(is_hasty).collect_vec();
-    if !hasty.is_empty() {
+    if let Some(hasty) = HastyRoll::of(variant, run) {
         return Some(Procedure::AwaitRecovery(hasty));
     }
 
@@ -154,13 +151,40 @@ impl Roll {
             }
         }
 
-        let last = self.0.last()?;
-        if let Some(end) = time_of(document.as_table(), "duration")
-            && !last.ends_before(end)
-        {
-            document["duration"] = value(format_duration(end + last.delay));
+        prolong(document, self.0.last()?);
+        Some(())
+    }
+}
+
+/// A `rolling-restart` with an interval, as one stop that is delayed by the time that waiting may
+/// take.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HastyRoll(Stop);
+
+impl HastyRoll {
+    /// The first one that has begun.
+    fn of(variant: &Variant, run: &JudgedRun) -> Option<HastyRoll> {
+        for (index, fault) in variant.faults.iter().enumerate() {
+            if let Some(roll) = fault.action.roll()
+                && roll.interval.is_some()
+                && let Some(at_ms) = run.faults[index].at_ms
+            {
+                return Some(HastyRoll(Stop {
+                    fault: index,
+                    target: None,
+                    at: Duration::from_millis(at_ms),
+                    delay: (roll.down + GAP) * machines(run, index).len() as u32,
+                    duration: Some(Duration::ZERO),
+                }));
+            }
         }
-        prolong_load(document, last);
+        None
+    }
+
+    /// Returns `None` if the file does not have the fault.
+    pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {
+        tables(document, "fault").get_mut(self.0.fault)?.remove("interval")?;
+        prolong(document, &self.0);
         Some(())
     }
 }
@@ -182,6 +206,16 @@ impl Stop {
             fault.insert("target", value(target));
         }
     }
+}
+
+/// Lets the run and its load outlast the `last` stop.
+fn prolong(document: &mut DocumentMut, last: &Stop) {
+    if let Some(end) = time_of(document.as_table(), "duration")
+        && !last.ends_before(end)
+    {
+        document["duration"] = value(format_duration(end + last.delay));
+    }
+    prolong_load(document, last);
 }
 
 /// Gives more records to each producer that met the `last` stop, and would not outlast it now.

@@ -12,7 +12,7 @@ use serde_json::json;
 use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
 use super::edit::{add_fault, tables};
-use super::roll::{GAP, Roll, is_planned};
+use super::roll::{GAP, HastyRoll, Roll, is_planned};
 
 const UNCLEAN_ELECTIONS: &str = "unclean.leader.election.enable";
 
@@ -24,8 +24,8 @@ const HANDOVER: Duration = Duration::from_secs(2);
 pub enum Procedure {
     /// The planned stops follow each other.
     OneAtATime(Roll),
-    /// These rolling restarts wait for each machine, instead of an interval.
-    AwaitRecovery(Vec<usize>),
+    /// A rolling restart waits for each machine, instead of an interval.
+    AwaitRecovery(HastyRoll),
     /// These faults no longer enable unclean elections.
     KeepElectionsClean(Vec<usize>),
     /// No producer takes the transactional id of another.
@@ -69,12 +69,7 @@ impl Procedure {
     pub fn apply(&self, document: &mut DocumentMut) -> Option<()> {
         match self {
             Procedure::OneAtATime(roll) => roll.apply(document)?,
-            Procedure::AwaitRecovery(indexes) => {
-                let mut faults = tables(document, "fault");
-                for index in indexes {
-                    faults.get_mut(*index)?.remove("interval")?;
-                }
-            }
+            Procedure::AwaitRecovery(roll) => roll.apply(document)?,
             Procedure::KeepElectionsClean(indexes) => {
                 let mut faults = tables(document, "fault");
                 for index in indexes {

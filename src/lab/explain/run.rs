@@ -349,7 +349,10 @@ impl<'a> Run<'a> {
         let is_roll = self.variant.faults.get(fault)?.action.roll().is_some();
 
         // The turns of a rolling restart can overlap.
-        let is_same_turn = |ended: &Vec<String>| matches!(&self.trace[start].what, TraceKind::FaultStarted { targets, .. } if targets == ended);
+        let is_same_turn = |ended: &Vec<String>| match &self.trace[start].what {
+            TraceKind::FaultStarted { targets, .. } => targets == ended,
+            _ => false,
+        };
         self.first_event(self.machine(start), start..usize::MAX, |what| match what {
             TraceKind::FaultEnded { index, targets } => {
                 *index == fault && (!is_roll || is_same_turn(targets))

@@ -57,9 +57,9 @@ pub struct RunOutcome {
     pub pinned: BTreeMap<usize, Fault>,
     /// With a budget in `[tolerate]`, each fault that became due, by its index. Otherwise empty.
     pub admissions: BTreeMap<usize, faultline_trace::outcome::Admission>,
-    /// What each rolling restart that has not reached its end waited for, by the index of its
+    /// The rolling restarts that have not reached their end, by the index of their
     /// fault.
-    pub unfinished_rolls: BTreeMap<usize, faultline_trace::outcome::RollWait>,
+    pub unfinished_rolls: BTreeMap<usize, faultline_trace::outcome::UnfinishedRoll>,
     /// The periods in which faults held something up.
     pub holds: Vec<(Place, Hold)>,
     pub disk_use: faultline_trace::outcome::DiskUse,

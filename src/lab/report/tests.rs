@@ -644,6 +644,7 @@ fn a_report_directory_holds_page_history_and_trace() {
         .collect();
     names.sort();
     insta::assert_snapshot!(names.join("\n"), @r"
+    .faultline-files
     durability.svg
     history-acks=0-7.jsonl
     history-acks=1-7.jsonl

@@ -1,7 +1,7 @@
 //! What the members of consumer groups and of share groups have in common. Both work on records for
 //! a drawn time. Both end as planned, by an exception or by a fault, and may then restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_client::{GroupNotice, Wait};
@@ -29,6 +29,8 @@ pub(crate) struct Roster {
     /// The members of consumer groups that have started or returned as planned, and cannot read
     /// yet.
     pub arrivals: BTreeMap<Name, Arrival>,
+    /// The members that have started, and have not ended for good.
+    pub deployed: BTreeSet<Name>,
     /// The members that a rolling restart has stopped. Only they report their presence.
     pub presence: BTreeMap<Name, Presence>,
 }
@@ -115,7 +117,7 @@ impl Lifecycle {
         started_at: Option<Time>,
         recorder: Recorder,
     ) -> Lifecycle {
-        Lifecycle {
+        let life = Lifecycle {
             activity: Activity::Polling,
             name,
             recorder,
@@ -127,6 +129,19 @@ impl Lifecycle {
             processing: membership.processing,
             processing_spread: membership.processing_spread,
             rng: world.rng("processing"),
+        };
+        life.note_start();
+        life
+    }
+
+    /// A new application gets no earlier signal, except that of a stop that is still in force.
+    fn note_start(&self) {
+        let mut state = self.recorder.state();
+        state.roster.deployed.insert(self.name);
+
+        state.crashes.signals.remove(&self.name);
+        if let Some(stop) = state.crashes.keeping_down(self.name).filter(|stop| stop.is_orderly) {
+            state.crashes.signals.insert(self.name, Signal::Stop(stop));
         }
     }
 
@@ -167,14 +182,17 @@ impl Lifecycle {
             return;
         };
 
-        let is_stopping = self.signal().is_some() || self.activity == Activity::Closing;
-        let presence = match partitions() {
-            _ if self.is_down() => Presence::Away,
-            _ if is_stopping => Presence::Stopping,
-            None => Presence::Away,
-            Some(0) if matches!(before, Presence::Spare { .. }) => before,
-            Some(0) => Presence::Spare { since: now },
-            Some(_) => Presence::Reading,
+        let presence = if self.is_down() {
+            Presence::Away
+        } else if self.signal().is_some() || self.activity == Activity::Closing {
+            Presence::Stopping
+        } else {
+            match partitions() {
+                None => Presence::Away,
+                Some(0) if matches!(before, Presence::Spare { .. }) => before,
+                Some(0) => Presence::Spare { since: now },
+                Some(_) => Presence::Reading,
+            }
         };
         self.recorder.state().roster.presence.insert(self.name, presence);
     }
@@ -277,6 +295,10 @@ impl Lifecycle {
     /// Ends the application. `thrown` is the error or the fault that has ended it.
     pub fn exit(&mut self, now: Time, closed: bool, thrown: Option<Because>) {
         self.activity = Activity::Down;
+        if !self.will_restart() {
+            self.recorder.state().roster.deployed.remove(&self.name);
+        }
+
         let cause = thrown.or(self.stopped_by.take());
         self.trace_because(
             now,
@@ -307,13 +329,7 @@ impl Lifecycle {
         self.restart_at = None;
         self.stopped_by = None;
         self.activity = Activity::Polling;
-
-        // A stop that is still in force concerns the new application too.
-        let crashes = &mut self.recorder.state().crashes;
-        crashes.signals.remove(&self.name);
-        if let Some(stop) = crashes.keeping_down(self.name).filter(|stop| stop.is_orderly) {
-            crashes.signals.insert(self.name, Signal::Stop(stop));
-        }
+        self.note_start();
     }
 
     /// The next time at which it acts. The timers of its clients count only while it runs.

@@ -219,6 +219,7 @@ impl Edit {
         let typed = match self.value.parse::<Value>() {
             _ if self.key == "defects" => Value::Array(Array::new()),
             Ok(number @ (Value::Integer(_) | Value::Boolean(_))) => number,
+            Ok(list @ Value::Array(_)) if !self.is_property() => list,
             Ok(number @ Value::Float(_)) if self.key == "rate" => number,
             Ok(_) | Err(_) => Value::from(self.value.as_str()),
         };

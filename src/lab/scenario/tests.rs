@@ -358,6 +358,7 @@ fn each_action_and_each_target_is_accepted() {
             "target" if action.ends_with("-controller") => "\"controller(1)\"",
             "config" if *action == "upgrade" => "{ \"kraft.version\" = 1 }",
             "target" if *action == "processing-fails" => "\"group(billing)\"",
+            "target" if *action == "rolling-restart" => "\"brokers\"",
             "target" if entry.is_of_admin() => "\"orders\"",
             "target" if *action == "bit-rot" => "'file(1, \"orders-0/*.log\")'",
             "target" if entry.is_of_disks() => "\"disk(leader(orders-0))\"",

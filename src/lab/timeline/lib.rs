@@ -292,7 +292,7 @@ impl Timeline {
     /// Whether an operation that follows this event belongs to the final read. Its time cannot
     /// tell, because a read over links without latency takes none.
     fn is_in_final_read(&self, after_event: usize) -> bool {
-        self.final_read.is_some_and(|began| began.event < after_event)
+        self.final_read.is_some_and(|began| began.event <= after_event)
     }
 
     fn note_work(&mut self, at: Time) {

@@ -387,7 +387,7 @@ impl Records {
                 {
                     row.offset = offset;
                 }
-                let is_final = final_read.is_some_and(|began| began.event < now.event);
+                let is_final = final_read.is_some_and(|began| began.event <= now.event);
                 row.polled =
                     if is_final { Polled::InFinalRead } else { row.polled.max(Polled::Earlier) };
             }

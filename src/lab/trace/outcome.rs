@@ -43,11 +43,23 @@ impl Admission {
     }
 }
 
-/// What a rolling restart has waited for when it ended unfinished. Each names a machine.
+/// A rolling restart that has not reached its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnfinishedRoll {
+    pub wait: RollWait,
+    /// The time of its last step, from the start of the workloads.
+    pub last_step: Duration,
+    /// Otherwise the scenario's `duration` has ended it.
+    pub has_given_up: bool,
+}
+
+/// What a rolling restart waits for. Each names a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RollWait {
-    /// Its interval had not passed, or `[tolerate]` did not cover its stop.
-    Turn(String),
+    /// The stop of the next machine was not due yet.
+    Interval(String),
+    /// `[tolerate]` did not cover the stop of the next machine.
+    Budget(String),
     Stop(String),
     Start(String),
     /// A server was not back in sync, or a member did not have its partitions.

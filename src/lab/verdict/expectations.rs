@@ -374,9 +374,8 @@ fn unread_records(figures: &Figures, view: View, figure: Option<Figure>) -> u64 
     match figure {
         _ if view == View::TARGET => 0,
         // These count only records that the final read has shown to be there, or to be gone.
-        Some(Figure::Lost | Figure::Unprocessed | Figure::Skipped | Figure::Redundant) => {
-            counts.unreadable
-        }
+        Some(Figure::Lost | Figure::Redundant) => counts.unreadable,
+        Some(Figure::Unprocessed | Figure::Skipped) => unreadable_of_groups(figures, view),
         // Only a read shows that a record is in the log twice.
         Some(Figure::Duplicated | Figure::Repeated) => counts.unreadable + counts.deleted_unread,
         _ => 0,
@@ -385,9 +384,26 @@ fn unread_records(figures: &Figures, view: View, figure: Option<Figure>) -> u64 
 
 /// The unreadable records, if a figure is the longest wait of a record. It leaves theirs out.
 fn unread_waits(figures: &Figures, view: View, figure: Option<Figure>) -> Option<u64> {
-    let is_wait = matches!(figure?, Figure::ProcessingDelay | Figure::Late | Figure::ReadDelay);
-    let records = counts_in(figures, view).unreadable;
-    if is_wait && view != View::TARGET && records > 0 { Some(records) } else { None }
+    let records = match figure? {
+        _ if view == View::TARGET => 0,
+        Figure::ProcessingDelay | Figure::Late => unreadable_of_groups(figures, view),
+        Figure::ReadDelay => counts_in(figures, view).unreadable,
+        _ => 0,
+    };
+    if records > 0 { Some(records) } else { None }
+}
+
+/// The unreadable records of the topics that some group reads.
+fn unreadable_of_groups(figures: &Figures, view: View) -> u64 {
+    let all = counts_in(figures, view).unreadable;
+    if matches!(view, View::Topic(_)) {
+        return all;
+    }
+
+    let has_no_group =
+        |name: &str| figures.figure_in(View::topic(name), Figure::Processed).is_none();
+    let without_group = figures.topics.iter().filter(|(name, _)| has_no_group(name));
+    all - without_group.map(|(_, topic)| topic.counts.unreadable).sum::<u64>()
 }
 
 /// Whether a figure is a time that would have grown, if the run had waited longer for progress.

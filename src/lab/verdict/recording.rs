@@ -6,7 +6,7 @@ use faultline_scenario::{Fault, Variant};
 use faultline_statement::words::{Language, Text};
 use faultline_timeline::End;
 use faultline_timeline::retention::Subject;
-use faultline_trace::outcome::RollWait;
+use faultline_trace::outcome::{RollWait, UnfinishedRoll};
 use faultline_trace::{broker_of, is_controller};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -95,7 +95,7 @@ pub struct FaultReport {
     pub held_back: Option<Admission>,
     /// Set if it is a rolling restart that has not reached its end.
     #[serde(skip)]
-    pub unfinished: Option<RollWait>,
+    pub unfinished: Option<UnfinishedRoll>,
     /// Line in the scenario file, 0 for a generated one.
     pub line: usize,
     /// The fault with the machines that it has hit.
@@ -129,30 +129,17 @@ impl FaultReport {
         faultline_explain::faults::in_words(&self.pinned, language)
     }
 
-    /// The time at which it began, if `[tolerate]` had made it wait.
+    /// The time until which `[tolerate]` made it wait, if it did.
     pub(crate) fn postponed_to(&self) -> Option<u64> {
         Some(self.held_back?.admitted_at?.as_millis() as u64)
-    }
-
-    fn unfinished_roll(&self, wait: &RollWait) -> Text {
-        let is_server = |machine: &str| broker_of(machine).is_some() || is_controller(machine);
-        let (step, machine) = match wait {
-            RollWait::Turn(machine) => ("turn", machine),
-            RollWait::Stop(machine) => ("stop", machine),
-            RollWait::Start(machine) => ("start", machine),
-            RollWait::Recovery(machine) if is_server(machine) => ("sync", machine),
-            RollWait::Recovery(machine) => ("partitions", machine),
-        };
-        let time = self.ended_ms.map(faultline_timeline::seconds);
-        Text::say("fault-roll-unfinished", json!({ "step": step, "name": machine, "time": time }))
     }
 
     /// Says why the fault with this number did not happen as written, if it did not.
     pub(crate) fn problem(&self, number: usize) -> Option<Text> {
         let went_wrong = if let Some(error) = &self.refused {
             Text::say("fault-refused", json!({ "error": error }))
-        } else if let Some(wait) = &self.unfinished {
-            self.unfinished_roll(wait)
+        } else if let Some(roll) = &self.unfinished {
+            unfinished_roll(roll)
         } else if self.held_back.is_some_and(|admission| admission.admitted_at.is_none()) {
             Text::plain("fault-not-tolerated")
         } else if self.at_ms.is_none() {
@@ -172,4 +159,24 @@ impl FaultReport {
             language.say("problem-of-fault", fields)
         }))
     }
+}
+
+fn unfinished_roll(roll: &UnfinishedRoll) -> Text {
+    let is_server = |machine: &str| broker_of(machine).is_some() || is_controller(machine);
+    let (step, machine) = match &roll.wait {
+        RollWait::Interval(machine) => ("interval", machine),
+        RollWait::Budget(machine) => ("budget", machine),
+        RollWait::Stop(machine) => ("stop", machine),
+        RollWait::Start(machine) => ("start", machine),
+        RollWait::Recovery(machine) if is_server(machine) => ("sync", machine),
+        RollWait::Recovery(machine) => ("partitions", machine),
+    };
+
+    let fields = json!({
+        "end": if roll.has_given_up { "given-up" } else { "duration" },
+        "time": faultline_timeline::seconds(roll.last_step.as_millis() as u64),
+        "step": step,
+        "name": machine,
+    });
+    Text::say("fault-roll-unfinished", fields)
 }

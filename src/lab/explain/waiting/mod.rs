@@ -244,13 +244,32 @@ impl Story<'_, '_> {
         }
 
         let needs = run.needs_of(producer);
-        let wait = run.wait(producer, Some(partition), now).or(run.wait(producer, None, now))?;
+        let Some(wait) = run.wait(producer, Some(partition), now).or(run.wait(producer, None, now))
+        else {
+            return self.decide_rest_of_transaction(producer, needs, now);
+        };
         let mode = self
             .decide_client_wait(wait, needs, now)
             .or_else(|| self.decide_indirect_wait(wait, needs, now))
             .or_else(|| self.decide_rejection(wait, now));
         self.note_wait(wait.during(period));
         mode
+    }
+
+    /// A record of a transaction is acknowledged only with the commit. So it also waits while its
+    /// producer waits in another partition.
+    fn decide_rest_of_transaction(
+        &mut self,
+        producer: Name,
+        needs: Needs,
+        now: Time,
+    ) -> Option<Mode> {
+        let run = self.run;
+        run.workload(producer)?.transactional_id()?;
+
+        let mut others = siblings(run.variant, self.partition).into_iter();
+        let wait = others.find_map(|other| run.wait(producer, Some(other), now))?;
+        self.decide_indirect_wait(wait, needs, now)
     }
 
     /// Decides the wait of a producer by its partition, and by its link to the leader.

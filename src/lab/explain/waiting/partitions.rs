@@ -280,6 +280,10 @@ impl Story<'_, '_> {
                 Some(next) if stop.is_none() && run.is_fenced_by_settings(next.from.event) => {
                     self.decide_short_session(next.from.event)
                 }
+                // A clean stop or a shorter session would not help a broker whose disk is full.
+                Some(_) if stop.is_some_and(|stop| is_full_disk(&run.trace[stop].what)) => {
+                    self.decide(stop?, Mode::DiskFull)
+                }
                 Some(next) => {
                     if is_fenced {
                         self.note_setting(Owner::Cluster, "broker.session.timeout.ms", at);

@@ -329,7 +329,7 @@ impl<'a> Run<'a> {
             });
 
         let polls = history.iter().filter(|operation| {
-            operation.kind == EventType::Ok && operation.after_event > final_read
+            operation.kind == EventType::Ok && operation.after_event >= final_read
         });
         let polled = polls.flat_map(HistoryEvent::polled);
         let read_back =

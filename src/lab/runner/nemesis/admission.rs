@@ -89,6 +89,15 @@ impl Nemesis {
         let stop = Fault { target, ..self.schedule.entries[index].fault.clone() };
         let turn = self.decide(&mut admissions, index, &stop, now);
         self.admissions = Some(admissions);
+
+        // The report names the first turn that has had to wait.
+        let elapsed = now.since(self.started_at);
+        let recorded = &mut self.cluster.recorder.state().admissions;
+        if turn != Turn::Now {
+            recorded.entry(index).or_insert(Admission { due_at: elapsed, admitted_at: None });
+        } else if let Some(first) = recorded.get_mut(&index) {
+            first.admitted_at.get_or_insert(elapsed);
+        }
         turn
     }
 

@@ -24,7 +24,7 @@ use faultline_judge::Mark;
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::topology::{others_in_racks, whole_nodes};
 use faultline_scenario::{
-    AdminAction, Counter, DiskAction, Link, Target, Topic, Variant, Workload,
+    Action, AdminAction, Counter, DiskAction, Link, ProcessAction, Target, Topic, Variant, Workload,
 };
 use faultline_trace::outcome::FiredFault;
 use faultline_trace::{Because, TraceKind};
@@ -179,10 +179,17 @@ impl Nemesis {
 
     /// Whether nothing is left that starts or ends by the clock.
     pub fn is_idle(&self) -> bool {
-        // A fault without an end, such as a pause, can keep a process from ever shutting down.
+        // A pause or a fault of the disk can keep a process from ever shutting down.
+        let holds_forever = |entry: &&ScheduledFault| {
+            entry.state == FaultState::Started(None)
+                && matches!(
+                    entry.fault.action,
+                    Action::Process(ProcessAction::Pause) | Action::Disk { .. }
+                )
+        };
         let is_held = |machine: &String| {
-            let mut entries = self.schedule.entries.iter();
-            entries.any(|it| it.state == FaultState::Started(None) && it.resolved.contains(machine))
+            let mut holds = self.schedule.entries.iter().filter(holds_forever);
+            holds.any(|entry| entry.resolved.contains(machine))
         };
         self.restarts.iter().all(|(machine, _)| is_held(machine))
             && !self.schedule.entries.iter().any(ScheduledFault::is_timed)

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use faultline_scenario::{Machines as _, Roll};
-use faultline_trace::outcome::RollWait;
+use faultline_trace::outcome::{RollWait, UnfinishedRoll};
 use faultline_trace::{TraceKind, broker_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -36,6 +36,9 @@ pub(super) struct Rolling {
     restarts: Vec<Restart>,
     /// The earliest time for the next stop.
     next_stop: Time,
+    /// The last time at which a turn began, or entered another stage.
+    last_step: Time,
+    has_given_up: bool,
 }
 
 /// The turn of one machine.
@@ -55,9 +58,11 @@ enum Stage {
 
 impl Rolling {
     /// What keeps it from its next step.
-    fn wait(&self) -> Option<RollWait> {
+    fn wait(&self, now: Time) -> Option<RollWait> {
         let Some(Restart { machine, stage, .. }) = self.restarts.first() else {
-            return Some(RollWait::Turn(self.remaining.front()?.clone()));
+            let next = self.remaining.front()?.clone();
+            let is_due = self.next_stop < now;
+            return Some(if is_due { RollWait::Budget(next) } else { RollWait::Interval(next) });
         };
         match stage {
             Stage::Stopping => Some(RollWait::Stop(machine.clone())),
@@ -81,16 +86,21 @@ impl Nemesis {
     /// Plans the roll of the fault `index`. The next [`Nemesis::advance_rolls`] takes its first
     /// step.
     pub(super) fn begin_roll(&mut self, index: usize, pace: Roll, machines: &[String], now: Time) {
-        let absent = self.cluster.recorder.state().absent.clone();
         let mut order = machines.to_vec();
-        order.retain(|machine| !self.is_in_broker(machine) && !absent.contains(machine));
+        order.retain(|machine| !self.is_in_broker(machine));
 
         // With the active controller last, the quorum needs only one election.
         let active = self.active_controller();
         order.sort_by_key(|node| Some(self.controller_in(node).unwrap_or(node)) == active.as_ref());
 
-        let rolling =
-            Rolling { pace, remaining: order.into(), restarts: Vec::new(), next_stop: now };
+        let rolling = Rolling {
+            pace,
+            remaining: order.into(),
+            restarts: Vec::new(),
+            next_stop: now,
+            last_step: now,
+            has_given_up: false,
+        };
         self.rolls.insert(index, rolling);
         self.schedule.entries[index].next_look = Some(now);
     }
@@ -104,10 +114,10 @@ impl Nemesis {
 
             let mut rolling = self.rolls.remove(&index).expect("it is among the keys");
             self.schedule.acting = Some(index);
-            let can_go_on = self.advance_roll(index, &mut rolling, now);
+            rolling.has_given_up = !self.advance_roll(index, &mut rolling, now);
             self.schedule.acting = None;
 
-            let is_over = !can_go_on || rolling.wait().is_none();
+            let is_over = rolling.has_given_up || rolling.wait(now).is_none();
             self.schedule.entries[index].next_look = Some(rolling.next_look(now));
             self.rolls.insert(index, rolling);
             if is_over {
@@ -121,8 +131,10 @@ impl Nemesis {
         self.schedule.entries[index].next_look = None;
         let Some(rolling) = self.rolls.remove(&index) else { return };
 
-        if let Some(wait) = rolling.wait() {
-            self.cluster.recorder.state().unfinished_rolls.insert(index, wait);
+        if let Some(wait) = rolling.wait(now) {
+            let last_step = rolling.last_step.since(self.started_at);
+            let unfinished = UnfinishedRoll { wait, last_step, has_given_up: rolling.has_given_up };
+            self.cluster.recorder.state().unfinished_rolls.insert(index, unfinished);
         }
         for restart in rolling.restarts.iter().filter(|it| it.stage != Stage::Recovering) {
             let targets = self.halves_of(&restart.machine);
@@ -148,9 +160,15 @@ impl Nemesis {
                 }
                 restart.stage = stage;
                 restart.since = now;
+                rolling.last_step = now;
             }
         }
         rolling.restarts.retain(|restart| restart.stage != Stage::Done);
+
+        if rolling.is_next_due(now) {
+            let missing = rolling.remaining.iter().take_while(|it| !self.is_deployed(it)).count();
+            rolling.remaining.drain(..missing);
+        }
 
         if rolling.is_next_due(now)
             && let Some(machine) = rolling.remaining.front().cloned()
@@ -161,12 +179,21 @@ impl Nemesis {
                 Turn::Never => return false,
             }
             rolling.remaining.pop_front();
+            rolling.last_step = now;
             rolling.restarts.push(Restart { machine, stage: Stage::Stopping, since: now });
             rolling.next_stop = now + rolling.pace.interval.unwrap_or(Duration::ZERO);
         }
 
         let is_overdue = |it: &Restart| it.stage != Stage::Down && now >= it.since + PATIENCE;
         !rolling.restarts.iter().any(is_overdue)
+    }
+
+    /// A roll leaves out a member or a broker id that has not started yet, or has ended for good.
+    fn is_deployed(&self, machine: &str) -> bool {
+        if self.is_member(machine) {
+            return self.cluster.recorder.state().roster.deployed.contains(&Name::of(machine));
+        }
+        !self.cluster.recorder.state().absent.contains(machine)
     }
 
     fn begin_turn(&mut self, index: usize, machine: &str, now: Time) {

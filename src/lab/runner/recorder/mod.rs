@@ -106,9 +106,9 @@ pub struct RunState {
     /// The faults that have begun, by index, with their targets resolved to fixed machines.
     pub pinned: BTreeMap<usize, faultline_scenario::Fault>,
     pub admissions: BTreeMap<usize, faultline_trace::outcome::Admission>,
-    /// What each rolling restart that has not reached its end waited for, by the index of its
+    /// The rolling restarts that have not reached their end, by the index of their
     /// fault.
-    pub unfinished_rolls: BTreeMap<usize, faultline_trace::outcome::RollWait>,
+    pub unfinished_rolls: BTreeMap<usize, faultline_trace::outcome::UnfinishedRoll>,
     pub(crate) holds: crate::nemesis::Holds,
     pub tallies: BTreeMap<TopicPartition, Tally>,
     /// Workloads that still have something to do, by client name.

@@ -322,7 +322,10 @@ impl ProcessAction {
     }
 
     fn check_members(&self, group: &str, draft: &Draft) -> Option<WrongTarget> {
-        let is_member = |client: &&WorkloadDraft| matches!(&client.kind, Kind::Consume { membership: Some(own), .. } if own.group == group);
+        let is_member = |client: &&WorkloadDraft| match &client.kind {
+            Kind::Consume { membership: Some(own), .. } => own.group == group,
+            _ => false,
+        };
         for member in draft.workloads.iter().filter(is_member) {
             if member.is_named {
                 return Some((

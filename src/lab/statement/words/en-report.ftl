@@ -91,8 +91,12 @@ problem-loss = lost, found {$amount}: {$ruling}
 problem-unmatched = no line of {$name} fits `processed` and names a record that it had fetched from {$topic}
 problem-unrepeatable = this seed went differently in a second run, so it may not replay. A command depends on something that is not simulated, such as the times of files
 fault-refused = was refused: {$error}
-fault-roll-unfinished = did not finish. At {$time} it still waited {$step ->
-    [turn] for the turn of {$name}
+fault-roll-unfinished = {$end ->
+    [given-up] gave up
+   *[duration] did not finish within the scenario's `duration`
+    }. After its last step at {$time}, it waited {$step ->
+    [interval] for its interval before it stops {$name}
+    [budget] for [tolerate] to allow the stop of {$name}
     [stop] for {$name} to stop
     [start] to start {$name}
     [sync] for {$name} to be back in sync
@@ -107,7 +111,7 @@ problem-of-fault = fault {$number} ({$what}{$line ->
 postponed-faults = {$numbers_count ->
     [1] fault
    *[other] faults
-    } {$numbers} waited for [tolerate], and began at {$times}
+    } {$numbers} had to wait for [tolerate] until {$times}
 late-faults = {$numbers_count ->
     [1] fault
    *[other] faults

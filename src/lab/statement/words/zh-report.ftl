@@ -91,8 +91,12 @@ problem-loss = 丢失了 {$amount} 条消息。{$ruling}
 problem-unmatched = {$name} 的输出中，没有一行既匹配 `processed`，又对应它从 {$topic} 拉取的消息
 problem-unrepeatable = 这个种子两次运行的过程不同，可能无法重放。某个命令依赖了未被模拟的因素，例如文件的时间
 fault-refused = 被拒绝，错误原文为 `{$error}`
-fault-roll-unfinished = 没有完成。在 {$time} 时它仍在等待{$step ->
-    [turn] 轮到 {$name}
+fault-roll-unfinished = {$end ->
+    [given-up] 放弃了
+   *[duration] 没有在场景的 `duration` 内完成
+    }。它的最后一步在 {$time}，此后一直在等待{$step ->
+    [interval] 间隔结束，以便停止 {$name}
+    [budget] {" "}`[tolerate]` 允许停止 {$name}
     [stop] {" "}{$name} 停止
     [start] 启动 {$name}
     [sync] {" "}{$name} 重新同步
@@ -104,7 +108,7 @@ problem-of-fault = 故障 {$number}（`{$what}`{$line ->
     [0] {""}
    *[other] ，第 {$line} 行
     }）{$problem}
-postponed-faults = 故障 {$numbers} 因 `[tolerate]` 而推迟，在 {$times} 才开始
+postponed-faults = 故障 {$numbers} 因 `[tolerate]` 而等待到 {$times}
 late-faults = 负载在 {$time} 就已结束，故障 {$numbers} 在此之后才开始
 
 ## Changes that are more than a setting

@@ -1,5 +1,7 @@
 //! The model stands in for Kafka here, with planted defects and planted lines in its logs.
 
+use std::path::Path;
+
 use faultline_judge::breach::Breach;
 use faultline_judge::check::Anomalies;
 use faultline_judge::{EventId, Rule, Ruling, RunOutcome, Violation, findings_on_kafka};

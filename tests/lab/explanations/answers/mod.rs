@@ -22,7 +22,7 @@ fn the_answer_names_the_true_cause() {
         ("stray-log", &[3], "its disk no longer had them"),
         ("written-late", &[1], "was written late"),
     ];
-    super::in_parallel(cases.into_iter(), |(name, root, words)| {
+    super::in_parallel(cases, |(name, root, words)| {
         let scenario = faultline_scenario::load(Path::new(&format!(
             "tests/lab/explanations/answers/{name}.toml"
         )))
@@ -66,7 +66,7 @@ fn the_first_mode_has_its_faults_and_its_remedy() {
         ("sticky-partitions", "request-rejected", &[1], None),
         ("mirror-copies-twice", "retry-without-idempotence", &[1], Some("mirror.exactly.once")),
     ];
-    super::in_parallel(cases.into_iter(), |(name, mode, needs, remedy)| {
+    super::in_parallel(cases, |(name, mode, needs, remedy)| {
         let report = investigated(name);
         let first = &report.modes[0];
         assert_eq!((first.name.as_str(), first.needs.as_deref()), (mode, Some(needs)), "{name}");
@@ -90,7 +90,7 @@ fn the_answer_has_the_true_mode_and_not_a_similar_one() {
         ),
         ("one-long-record", "evicted-while-processing", "not-known", "max.poll.interval.ms="),
     ];
-    super::in_parallel(cases.into_iter(), |(name, right, wrong, fix)| {
+    super::in_parallel(cases, |(name, right, wrong, fix)| {
         let report = investigated(name);
         let modes = Vec::from_iter(report.answered().map(|it| it.name.as_str()));
         assert!(modes.contains(&right) && !modes.contains(&wrong), "{name}: {modes:?}");

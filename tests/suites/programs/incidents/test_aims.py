@@ -97,7 +97,7 @@ def test_a_later_send_fails_once_at_each_leader(partitions, runs):
     options = ["--incident", "a-later-send-fails", "--partitions", partitions]
 
     rows = rows_of(text_of(PASSES, *options, *python("halfway.py", "none", 50)))
-    assert list(rows.values()) == ["passed"] * runs
+    assert list(rows.values()) == ["passed, with 1 restart after its own crash"] * runs
 
 
 @pytest.mark.sampled

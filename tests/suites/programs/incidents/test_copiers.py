@@ -71,4 +71,4 @@ def test_a_job_that_begins_behind_its_input_is_refused():
 def test_output_that_a_crash_takes_from_the_buffer_is_missing():
     # No request has shown these records.
     text = text_of(FAILS, "--seeds", 1, "--processed", "copied {value}", *python("hasty.py"))
-    assert "records missing in the output" in unwrapped(text)
+    assert "records missing in invoices" in unwrapped(text)
