@@ -89,10 +89,7 @@ impl RunOf {
         let state =
             ClusterState::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace);
         let mut history = self.history();
-        for operation in &mut history {
-            operation.after_event =
-                trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
-        }
+        place_in_trace(&mut history, &trace);
         let history = history.into_iter().collect();
         RunOutcome {
             seen: None,
@@ -220,6 +217,14 @@ impl RunOf {
         trace.push(at(9_000, "lab", TraceKind::Phase(Phase::Done)));
         trace.sort_by_key(|event| event.at);
         trace
+    }
+}
+
+/// Gives each operation the last event that is not later than it.
+fn place_in_trace(history: &mut [HistoryEvent], trace: &[TraceEvent]) {
+    for operation in history {
+        operation.after_event =
+            trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
     }
 }
 
@@ -450,6 +455,7 @@ fn retention_excuses_what_it_deleted_and_no_other_loss() {
         let mut trace = outcome.trace.kept().to_vec();
         trace.insert(trace.len() - 2, at(7_000, "broker-2", TraceKind::Observed(moved)));
         trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
+        edit_history(&mut outcome, |history| place_in_trace(history, &trace));
         outcome.trace = Arc::new(trace.into());
         let variant = variant_of(&scenario, "1");
         outcome.state =
@@ -604,7 +610,8 @@ fn colour_does_not_change_what_is_written() {
 #[test]
 fn the_json_has_the_documented_fields() {
     let runs = three_runs();
-    insta::assert_snapshot!(Report::of(&runs[1..2]).to_json());
+    let json = Report::of(&runs[1..2]).to_json();
+    insta::assert_snapshot!(json.replacen(env!("CARGO_PKG_VERSION"), "VERSION", 1));
 }
 
 #[test]
