@@ -354,7 +354,7 @@ fn a_report_stores_no_variable_of_a_program_and_replay_takes_them_from_the_file(
         assert!(!fs::read_to_string(file.path()).unwrap().contains("hunter"), "{file:?}");
     }
     let (code, text) = faultline(here, &["replay", "out"]);
-    assert!(code == 0 && !text.contains("TOKEN"), "{text}");
+    assert!(code == 0 && text.contains("TOKEN, ann have the values"), "{text}");
 
     fs::remove_file(here.join("job.toml")).unwrap();
     let (_, text) = faultline(here, &["replay", "out"]);
