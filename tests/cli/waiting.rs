@@ -195,14 +195,17 @@ expect.'*' = { lost = 0 }
 
 #[test]
 fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far() {
-    let mut running = Running::start("fuzz own.toml --failures 1 --format json --jobs 1", FRAGILE);
+    // This seed draws seven faults, so the shrinker has several to remove.
+    let line = "fuzz own.toml --seed 4 --failures 1 --format json --jobs 1";
+    let mut running = Running::start(line, FRAGILE);
     let mut stderr = BufReader::new(running.child.stderr.take().unwrap());
     let said = read_until(&mut stderr, "Shrinking");
 
     let name = said.split_whitespace().find_map(|word| word.strip_prefix("out/")).expect(&said);
     let name = name.trim_end_matches('.');
     let drawn = running.read(name).unwrap();
-    while running.read(name).unwrap() == drawn {
+    let faults = |text: &str| text.matches("[[fault]]").count();
+    while faults(&running.read(name).unwrap()) == faults(&drawn) {
         thread::sleep(Duration::from_millis(1));
     }
     running.press_ctrl_c();
@@ -213,7 +216,7 @@ fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far()
     assert_eq!(report["failures"][0]["scenario"], format!("out/{name}"));
 
     let smallest = running.read(name).unwrap();
-    assert_ne!(smallest, drawn);
+    assert!(faults(&smallest) < faults(&drawn));
     let mut again = Running::start("run own.toml --no-experiments --format json", &smallest);
     let run: serde_json::Value =
         serde_json::from_reader(again.child.stdout.take().unwrap()).unwrap();

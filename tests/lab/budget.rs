@@ -362,7 +362,10 @@ fn a_file_whose_own_fault_had_to_wait_passes_with_a_warning_until_it_has_that_ti
 
     let conclusions = [written, fixed].map(|it| JudgedRun::of(&it, 0, &run(&it)).conclusion);
     assert_eq!(conclusions.each_ref().map(|it| it.verdict), [Verdict::AsExpected; 2]);
-    assert_ne!(conclusions[0].warning, conclusions[1].warning);
+
+    let warnings = conclusions.map(|it| it.warning.map(|text| text.to_string()));
+    let name_budget = warnings.map(|it| it.is_some_and(|text| text.contains("[tolerate]")));
+    assert_eq!(name_budget, [true, false]);
 }
 
 #[test]

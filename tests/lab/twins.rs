@@ -239,6 +239,7 @@ fn a_twin_has_the_mode_of_its_original_and_no_further_bug() {
     in_order(scenarios, 2, compare, |_| false, take).unwrap();
 
     println!("{} twins of {} scenarios", applied.len(), files.len());
+    assert!(applied.len() >= 3 * files.len(), "most rewrites should apply");
     for (rewrite, _) in REWRITES {
         assert!(applied.contains(&rewrite), "{rewrite} applies to no scenario");
     }

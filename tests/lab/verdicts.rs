@@ -58,11 +58,11 @@ fn no_limit_on_a_group_is_met_while_its_records_cannot_be_read() {
     let (run, _) = judged(&text);
 
     assert_eq!(run.conclusion.verdict, Verdict::Unexpected);
-    assert_eq!(run.conclusion.expectations.len(), limits.len());
-    assert_eq!(run.conclusion.expectations[0].check, Check::Unchecked(Obstacle::Unreadable(70)));
-    for expectation in &run.conclusion.expectations {
-        assert!(!expectation.is_checked(), "{expectation:?}");
-    }
+
+    // The group has processed no record, so it has no delay.
+    let obstacles = [Obstacle::Unreadable(70), Obstacle::Unreadable(70), Obstacle::NotMeasured];
+    let checks = Vec::from_iter(run.conclusion.expectations.iter().map(|it| it.check));
+    assert_eq!(checks, obstacles.map(Check::Unchecked));
 }
 
 #[test]
