@@ -195,3 +195,14 @@ fn only_a_failure_at_full_size_is_one() {
     let (code, report) = fuzz_json(&LARGE.replace("120ms", "1ms"));
     assert_eq!((code, &report["failures"][0]["incident"]), (1, &"no-fault".into()));
 }
+
+/// A producer with a short `delivery.timeout.ms` fails when it is cut off, and no search does that.
+#[test]
+fn a_pass_names_the_cut_of_a_client_that_it_has_not_tried() {
+    for (limit, is_named) in [("lost = 0", false), ("failed = 0", true)] {
+        let scenario = safe().replace("'partial-cut', 'lost-disk'", "'isolate'");
+        let (code, text) = fuzz(&scenario.replace("lost = 0", limit), "--seeds 1");
+        assert_eq!(code, 0, "{text}");
+        assert_eq!(text.contains("Not tried: cutting off a client"), is_named, "{text}");
+    }
+}

@@ -21,10 +21,6 @@ The incidents were designed without sight of the last fifteen setups. At the fir
 `application-resends` and `offset-reset-latest` have since led to changes of the incidents, so this
 table no longer predicts how often a new weakness is found.
 
-The twin of `offsets-outside-transaction` fails with seed 6. A suspected defect of Kafka ends a
-member with `INVALID_TXN_STATE`, and one record then counts as reprocessed. Nobody has yet checked
-whether its output was really written twice.
-
 `FAULTLINE_BLESS=1 cargo xtask test weak-setups` writes this file.
 
 | Setup | Weakness | Found | Safe twin |

@@ -131,3 +131,13 @@ fn an_operators_first_file_is_accepted_as_it_is() {
     let factors = wish.variants.iter().map(|variant| variant.topics[0].replication_factor);
     assert_eq!(Vec::from_iter(factors), [2, 3, 2, 3]);
 }
+
+#[test]
+fn a_transaction_in_doubt_that_was_aborted_has_processed_nothing() {
+    let (run, outcome) = judged(&text_of("transaction-in-doubt"));
+
+    let mut events = outcome.trace.iter();
+    assert!(events.any(|event| matches!(event.what, faultline_trace::TraceKind::Unknown { .. })));
+    assert_eq!(run.figures.figure(Figure::Duplicated), Some(0));
+    assert_eq!(run.figures.figure(Figure::Reprocessed), Some(0));
+}

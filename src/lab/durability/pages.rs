@@ -192,7 +192,7 @@ impl Durability<'_> {
             "setting": words.listed("brief-settings", SETTINGS[setting].name),
             "tag": words.say("card-tag", fields.clone()),
             "result": words.listed("card-choice", choice.situation.name()),
-            "situation": (choice.situation == Situation::Yours).then_some(advice.survives),
+            "situation": if choice.situation == Situation::Yours { Some(advice.survives) } else { None },
             "remains": advice.remains,
             "price": self.median_latency(setting, words),
             "properties": words.say("card-properties", fields).split('|').map(str::trim).join("\n"),

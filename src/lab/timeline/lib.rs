@@ -49,6 +49,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use faultline_protocol::observe::{Observation, TransactionEvent};
 use faultline_scenario::{MIRROR, Variant};
 use faultline_trace::history::{History, Operation};
 use faultline_trace::{MirrorEvent, Phase, TraceEvent, TraceKind};
@@ -160,6 +161,11 @@ impl Timeline {
             TraceKind::Observed(observation) => {
                 self.records.observe(now, observation);
                 self.logs.observe(now, event.machine, observation);
+                if let Observation::Transaction(id, step) = observation
+                    && let TransactionEvent::Decided { is_commit: false, .. } = step
+                {
+                    self.groups.abort(id, &mut self.deliveries);
+                }
                 if let Some(state) = self.leaders.observe(now, observation) {
                     self.logs.decide(state);
                     if !state.is_deleted() {

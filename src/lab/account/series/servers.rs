@@ -124,7 +124,10 @@ impl<'a> Builder<'a> {
         let racks = BTreeMap::from_iter(topology::racks(variant));
         let brokers = topology::names(&Target::Brokers, variant).into_iter();
         let controllers = topology::controllers(variant.cluster.controllers);
-        let lone_controller = controllers.first().filter(|_| controllers.len() == 1).cloned();
+        let lone_controller = match controllers.as_slice() {
+            [only] => Some(only.clone()),
+            _ => None,
+        };
 
         let mut servers =
             Vec::from_iter(brokers.map(|name| (name.clone(), Machines::Broker(name))));
@@ -138,7 +141,7 @@ impl<'a> Builder<'a> {
         let mut lanes: Vec<Lane> = Vec::new();
         let mut lane_of_machine = BTreeMap::new();
         for (name, own) in servers {
-            let zone = zone_of(&name).filter(|_| zones.len() <= LANES_MAX);
+            let zone = if zones.len() <= LANES_MAX { zone_of(&name) } else { None };
             match lanes.last_mut() {
                 Some(Lane { zone: same, machines: Machines::Several(count), .. })
                     if *same == zone =>

@@ -24,7 +24,7 @@ use faultline_judge::Signature;
 use faultline_runner::pool::lock;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::{self, Pool};
-use faultline_scenario::{Expectation, Fault, Scenario, Timeouts, Variant, Workload};
+use faultline_scenario::{Expectation, Fault, FaultKind, Scenario, Timeouts, Variant, Workload};
 use faultline_statement::words::Language;
 use faultline_verdict::Figure;
 use strum::IntoEnumIterator as _;
@@ -77,6 +77,18 @@ struct Run {
 }
 
 impl Table {
+    /// The clients that no search freezes or cuts off, although `[tolerate]` admits that.
+    pub fn spared_clients(&self) -> Vec<&Workload> {
+        let variant = &self.full.variants[0];
+        let kinds = variant.tolerance.as_ref().map(|tolerance| &tolerance.kinds);
+        let may_hold_up = [FaultKind::Pause, FaultKind::Isolate]
+            .iter()
+            .any(|kind| kinds.is_some_and(|kinds| kinds.contains(kind)));
+
+        let clients = variant.workloads.iter().filter(|client| !client.is_past());
+        clients.filter(|client| may_hold_up && !load::may_be_held_up(client, variant)).collect()
+    }
+
     /// Plays the run without faults, and returns a table without rows. It is `None` if it would
     /// have no column. A user's program and a mirror have none either, because their results depend
     /// on the load and the faults of their file.
@@ -348,7 +360,7 @@ fn under(base: &Scenario, schedule: &Schedule, clause: &str) -> Option<Scenario>
     // The run ends when its clients are done. Only a producer without a rate may need the file's
     // duration for that.
     let has_flood = variant.producers().any(|(_, load, _)| load.rate.is_none() && !load.is_past);
-    scenario.duration = base.duration.filter(|_| has_flood).map(|_| end + long);
+    scenario.duration = if has_flood && base.duration.is_some() { Some(end + long) } else { None };
 
     // The ISR shrinks after 30 s at the earliest, and Linux writes back within 40 s. Few moments
     // fall into that window. Without writeback, every run shows what happens in it.

@@ -3,11 +3,11 @@
 use std::ops::{Range, RangeInclusive};
 
 use faultline_judge::Mark;
-use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
+use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, TransactionEvent};
 use faultline_protocol::{Placement, topic_of};
 use faultline_scenario::Workload;
 use faultline_trace::history::{EventType, HistoryEvent};
-use faultline_trace::{Handling, MemberEvent, OperationError, TraceKind};
+use faultline_trace::{Handling, MemberEvent, OperationError, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -354,7 +354,9 @@ impl<'a> Group<'a> {
                 let first = self.processed.entry((partition, value)).or_insert(done);
                 Mark::LaterDeliveryFinishesFirst.hit_if(done < *first);
                 *first = done.min(*first);
-                self.positions.entry(partition).or_default().push((done, offset + 1));
+                if !matches!(run.trace[done].what, TraceKind::Unknown { .. }) {
+                    self.positions.entry(partition).or_default().push((done, offset + 1));
+                }
             }
             TraceKind::Member(MemberEvent::ProcessingFailed {
                 partition, offset, then, ..
@@ -484,10 +486,34 @@ fn commit_after(run: &Run<'_>, processed: usize) -> Option<usize> {
         .filter(|at| run.trace[*at].machine == run.trace[processed].machine)
     {
         match run.trace[at].what {
-            TraceKind::Acked { .. } | TraceKind::Unknown { .. } => return Some(at),
+            TraceKind::Acked { .. } => return Some(at),
+            TraceKind::Unknown { .. } if is_aborted(run, at) => return None,
+            TraceKind::Unknown { .. } => return Some(at),
             TraceKind::Failed { .. } | TraceKind::Member(MemberEvent::Ended { .. }) => return None,
             _ => {}
         }
     }
     None
+}
+
+/// Whether a coordinator has aborted the transaction in which a member was at this event.
+fn is_aborted(run: &Run<'_>, event: usize) -> bool {
+    let member = run.trace[event].machine;
+    let begin = |at: usize| match run.trace[at].what {
+        TraceKind::Transaction { id, call: TransactionCall::Begin }
+            if run.trace[at].machine == member =>
+        {
+            Some((at, id))
+        }
+        _ => None,
+    };
+    let Some((from, id)) = (0..event).rev().find_map(begin) else { return false };
+    let until = (event..run.trace.len()).find_map(begin).map_or(run.trace.len(), |(at, _)| at);
+
+    (from..until).any(|at| match &run.trace[at].what {
+        TraceKind::Observed(Observation::Transaction(of, step)) => {
+            **of == *id && matches!(step, TransactionEvent::Decided { is_commit: false, .. })
+        }
+        _ => false,
+    })
 }

@@ -182,6 +182,13 @@ impl Printer {
             let all = list(&all.collect_vec());
             sentences.push(format!("Only random schedules keep your load, and check {all}."));
         }
+        if let Some(first) = table.spared_clients().first() {
+            sentences.push(format!(
+                "Not tried: cutting off a client such as {}, because a long cut breaks your limits \
+                 under any setting. To try a short one, write a [[fault]].",
+                first.name
+            ));
+        }
 
         let mut text = "\n".to_owned();
         wrap(&mut text, &sentences.join(" "), "", self.look);

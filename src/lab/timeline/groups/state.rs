@@ -7,7 +7,7 @@ use std::time::Duration;
 use faultline_protocol::observe::{Observation, ShareStep, StateRange};
 use faultline_protocol::{Placement, topic_of};
 use faultline_scenario::Variant;
-use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind};
+use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -26,9 +26,30 @@ pub(crate) struct Groups {
 struct Member {
     /// An index into [`Groups::groups`].
     group: usize,
-    /// The deliveries to a member with `output` that wait for the commit of its transaction. `None`
-    /// for other members.
-    unwritten: Option<Vec<usize>>,
+    /// `None` for a member without `output`.
+    transaction: Option<Transaction>,
+}
+
+/// The latest transaction of a member. Its deliveries are indexes into those of the timeline.
+#[derive(Default)]
+struct Transaction {
+    id: String,
+    /// The deliveries that wait for the commit.
+    unwritten: Vec<usize>,
+    /// The deliveries whose outcome the member has not learnt. They count as finished, unless the
+    /// coordinator aborts the transaction.
+    in_doubt: Vec<usize>,
+    is_aborted: bool,
+}
+
+impl Transaction {
+    fn take_back_if_aborted(&mut self, deliveries: &mut [Delivery]) {
+        if self.is_aborted {
+            for index in self.in_doubt.drain(..) {
+                deliveries[index].finished = None;
+            }
+        }
+    }
 }
 
 pub(super) struct Group {
@@ -126,8 +147,9 @@ impl Groups {
             group.delivery_limit =
                 share_config.map(|config| config.delivery_count_limit.unsigned_abs().into());
 
-            let unwritten = membership.output.as_ref().map(|_| Vec::new());
-            members.insert(Name::of(&workload.name), Member { group: index, unwritten });
+            let id = membership.transactional_id(&workload.name);
+            let transaction = id.map(|id| Transaction { id, ..Transaction::default() });
+            members.insert(Name::of(&workload.name), Member { group: index, transaction });
         }
         Groups { groups, members }
     }
@@ -151,8 +173,17 @@ impl Groups {
             group.apply_of_others(now, &event.what);
         }
 
-        if let Some(Member { group, unwritten, .. }) = self.members.get_mut(&event.machine) {
-            self.groups[*group].apply(now, event, unwritten, deliveries);
+        if let Some(Member { group, transaction }) = self.members.get_mut(&event.machine) {
+            self.groups[*group].apply(now, event, transaction, deliveries);
+        }
+    }
+
+    /// Notes that a coordinator has aborted the transaction with this id.
+    pub fn abort(&mut self, id: &str, deliveries: &mut [Delivery]) {
+        let mut all = self.members.values_mut().filter_map(|member| member.transaction.as_mut());
+        if let Some(transaction) = all.find(|transaction| transaction.id == id) {
+            transaction.is_aborted = true;
+            transaction.take_back_if_aborted(deliveries);
         }
     }
 
@@ -243,17 +274,17 @@ impl Group {
         }
     }
 
-    /// Applies an event of a member. `unwritten` is that of its [`Member`].
+    /// Applies an event of a member. `transaction` is that of its [`Member`].
     fn apply(
         &mut self,
         at: Moment,
         event: &TraceEvent,
-        unwritten: &mut Option<Vec<usize>>,
+        transaction: &mut Option<Transaction>,
         deliveries: &mut [Delivery],
     ) {
         self.has_members |= matches!(event.what, TraceKind::Member(_) | TraceKind::Waited { .. });
 
-        match (&event.what, unwritten) {
+        match (&event.what, transaction) {
             (TraceKind::Process { .. }, _) => {
                 self.started.get_or_insert(at);
                 self.assign(at, event.machine, &[]);
@@ -283,12 +314,12 @@ impl Group {
                 }),
                 _,
             ) => self.fail(at, *partition, *offset, *then),
-            (TraceKind::Processed { value: Some(_), .. }, unwritten) => {
+            (TraceKind::Processed { value: Some(_), .. }, transaction) => {
                 let last = deliveries.len() - 1;
-                match unwritten {
-                    Some(unwritten) => {
+                match transaction {
+                    Some(transaction) => {
                         deliveries[last].finished = None;
-                        unwritten.push(last);
+                        transaction.unwritten.push(last);
                     }
                     None => self.finish(at, &mut deliveries[last]),
                 }
@@ -296,16 +327,16 @@ impl Group {
             (TraceKind::Processed { partition, .. }, _) => {
                 self.partitions.entry(*partition).or_default();
             }
-            // A transaction with an unknown outcome may be committed.
-            (TraceKind::Acked { .. } | TraceKind::Unknown { .. }, Some(unwritten)) => {
-                for index in unwritten.drain(..) {
-                    self.finish(at, &mut deliveries[index]);
-                }
-            }
-            (TraceKind::Failed { .. }, Some(unwritten)) => unwritten.clear(),
-            (TraceKind::Member(MemberEvent::Ended { restarts, .. }), unwritten) => {
-                if let Some(records) = unwritten {
-                    records.clear();
+            (
+                what @ (TraceKind::Transaction { .. }
+                | TraceKind::Acked { .. }
+                | TraceKind::Unknown { .. }
+                | TraceKind::Failed { .. }),
+                Some(transaction),
+            ) => self.follow_transaction(at, what, transaction, deliveries),
+            (TraceKind::Member(MemberEvent::Ended { restarts, .. }), transaction) => {
+                if let Some(transaction) = transaction {
+                    transaction.unwritten.clear();
                 }
                 self.ends.entry(event.machine).or_default().push(at);
                 if !restarts {
@@ -385,6 +416,36 @@ impl Group {
             from,
             until: None,
         }));
+    }
+
+    fn follow_transaction(
+        &mut self,
+        at: Moment,
+        what: &TraceKind,
+        transaction: &mut Transaction,
+        deliveries: &mut [Delivery],
+    ) {
+        match what {
+            TraceKind::Transaction { call: TransactionCall::Begin, .. } => {
+                transaction.in_doubt.clear();
+                transaction.is_aborted = false;
+            }
+            TraceKind::Acked { .. } => {
+                for index in transaction.unwritten.drain(..) {
+                    self.finish(at, &mut deliveries[index]);
+                }
+            }
+            TraceKind::Unknown { .. } => {
+                for index in transaction.unwritten.drain(..) {
+                    deliveries[index].finished = Some(at);
+                    self.partitions.entry(deliveries[index].partition).or_default();
+                    transaction.in_doubt.push(index);
+                }
+                transaction.take_back_if_aborted(deliveries);
+            }
+            TraceKind::Failed { .. } => transaction.unwritten.clear(),
+            _ => {}
+        }
     }
 
     fn finish(&mut self, at: Moment, delivery: &mut Delivery) {

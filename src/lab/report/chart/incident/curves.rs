@@ -42,7 +42,8 @@ impl Dashboard<'_> {
         let top = top.unwrap_or(peak);
 
         let place = self.panel(&name, detail, height);
-        self.scale(place.clone(), (top > 0).then(|| label(top)).as_deref());
+        let top_label = if top > 0 { Some(label(top)) } else { None };
+        self.scale(place.clone(), top_label.as_deref());
 
         let pixel = self.end / self.across.len() as u32;
         let mut corners = vec![(0.0, 0.0)];

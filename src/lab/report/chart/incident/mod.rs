@@ -231,7 +231,8 @@ impl Dashboard<'_> {
     /// The panel of the figure in question, unless it has one further down. An outage of writes
     /// gets one in any case.
     fn asked(&mut self, asked: Option<Figure>) {
-        let (run, series) = (self.run, self.series);
+        let run = self.run;
+        let series = self.series;
         let wait_of = |figure| {
             let view = expectation(run, figure).map_or(View::SOURCE, |expected| expected.view);
             series.waits.iter().find(|wait| (wait.figure, wait.view) == (figure, view))
@@ -304,7 +305,8 @@ impl Dashboard<'_> {
 
         let marked: u64 = counts.iter().map(|(_, count)| count).sum();
         let all = self.run.figures.total(harm).amount;
-        let fields = json!({ "amount": marked, "all": (all > marked).then(|| number(all)) });
+        let of_all = if all > marked { Some(number(all)) } else { None };
+        let fields = json!({ "amount": marked, "all": of_all });
         let text = self.language.say("incident-records", fields);
         self.label(self.span(*first..*last + self.end / 300), place.start + BAR / 2, &text, color);
     }
