@@ -2,6 +2,7 @@
 //! [`ClientProfile`] gives it the defaults, the names of keys and a few behaviours of a library.
 //! The profiles are the rows of `clients.toml`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
@@ -276,7 +277,8 @@ impl ClientProfile {
 
     /// Returns whether `key` is one of the library's own names.
     pub fn knows(&self, key: &str) -> bool {
-        self.java_key(key).is_some_and(|java| self.has(java))
+        let own = self.java_keys().into_iter().find(|(name, _)| name == key);
+        own.is_some_and(|(_, java)| self.has(java))
     }
 
     /// Returns the library's names of the setting that Java calls `key`.
@@ -306,16 +308,16 @@ impl ClientProfile {
         self.names.iter().find(|own| own.key == key)
     }
 
-    fn java_key(&self, name: &str) -> Option<&'static str> {
-        let own = self
-            .names
-            .iter()
-            .find(|own| own.names.split(' ').any(|own| own == name))
-            .map(|own| own.key);
-        own.or_else(|| {
-            catalogue::client_keys()
-                .find(|key| self.separator.is_some_and(|to| key.replace('.', to) == name))
-        })
+    /// Each name of this library, with Java's key for it.
+    fn java_keys(&self) -> Vec<(String, &'static str)> {
+        let mut keys = Vec::new();
+        for own in &self.names {
+            keys.extend(own.names.split(' ').map(|name| (name.to_owned(), own.key)));
+        }
+        if let Some(separator) = self.separator {
+            keys.extend(catalogue::client_keys().map(|key| (key.replace('.', separator), key)));
+        }
+        keys
     }
 }
 
@@ -373,7 +375,14 @@ impl OwnName {
 
 /// Returns Java's name of a key that some library has under the name `name`.
 pub(super) fn java_key(name: &str) -> Option<&'static str> {
-    PROFILES.iter().find_map(|profile| profile.java_key(name))
+    static KEYS: LazyLock<BTreeMap<String, &str>> = LazyLock::new(|| {
+        let mut keys = BTreeMap::new();
+        for (name, java) in PROFILES.iter().flat_map(ClientProfile::java_keys) {
+            keys.entry(name).or_insert(java);
+        }
+        keys
+    });
+    KEYS.get(name).copied()
 }
 
 /// Returns Java's value for what some library writes as `name=value`, if that is another text.

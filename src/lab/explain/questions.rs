@@ -57,7 +57,7 @@ pub fn explain(
         Wanted::First | Wanted::All | Wanted::Transaction { .. } => None,
     };
     let account = Account::of(variant, outcome, Servers::Model);
-    let trace = events_of_stories(&account, asked_partition);
+    let trace = events_of_stories(&account, |_| true, None, asked_partition);
     let run = Run::of(&account, &trace);
 
     match wanted {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use faultline_account::{Account, Extent, View, Waiter};
+use faultline_account::{Account, Extent, Harmed, Waiter};
 use faultline_timeline::errors::ClientFailure;
 use faultline_timeline::logs::is_internal;
 use faultline_timeline::retention::Subject;
@@ -14,42 +14,47 @@ use faultline_world::name::Name;
 use crate::Harm;
 use crate::waiting::siblings;
 
-/// At least the events that explain the harm in an account, and those of the partition `also`.
-pub fn events_of_stories(account: &Account<'_>, also: Option<Name>) -> Arc<Trace> {
+/// At least the events that explain these `kinds` of harm and the failed checks, the wait `also`, and
+/// the `asked` partition.
+pub fn events_of_stories(
+    account: &Account<'_>,
+    kinds: impl Fn(Harm) -> bool,
+    also: Option<&Harmed>,
+    asked: Option<Name>,
+) -> Arc<Trace> {
     let outcome = account.outcome;
     if outcome.trace.whole().is_some() {
         return outcome.trace.clone();
     }
 
-    let mut partitions = harmed_partitions(account);
+    let mut partitions = harmed_partitions(account, kinds);
+    partitions.extend(also.into_iter().flat_map(partitions_of_waits).chain(asked));
 
-    // The wait of a group, a transaction or a mirror can depend on any partition.
+    // The wait of a transaction, a mirror or a user's program can depend on any partition.
     let variant = account.variant;
-    if outcome.groups.is_some() || variant.has_transactions() || variant.mirror.is_some() {
+    if variant.has_transactions() || variant.mirror.is_some() || !variant.services().is_empty() {
         let all = outcome.timeline.leaderships().iter().map(|state| state.partition.name);
         partitions.extend(all.filter(|name| !is_internal(name)));
     }
 
     // A producer's batches for the partitions of one topic share its connections.
     let siblings = partitions.iter().flat_map(|partition| siblings(variant, *partition)).collect();
-    partitions.extend(also);
     outcome.events_of(&Subject::WithSiblings { partitions, siblings })
 }
 
 /// The partitions with harmed records, failed checks or failed sends. Among those that only had a
-/// write outage, it has the one whose outage the account counts.
-fn harmed_partitions(account: &Account<'_>) -> BTreeSet<Name> {
-    let with_records = account.entries.iter().filter(|entry| !entry.records().is_empty());
-    let mut partitions: BTreeSet<Name> =
-        with_records.filter_map(|entry| entry.scope.partition()).collect();
-
-    for entry in account.counted_in(View::SOURCE, Harm::WriteOutage) {
-        let Extent::Waits(waits) = &entry.extent else { continue };
-        for (_, waiter) in waits {
-            if let Waiter::Producer(outage) = waiter {
-                partitions.insert(outage.partition);
-            }
+/// wait, it has the ones whose waits the account counts.
+fn harmed_partitions(account: &Account<'_>, kinds: impl Fn(Harm) -> bool) -> BTreeSet<Name> {
+    let mut partitions = BTreeSet::new();
+    for entry in account.entries.iter().filter(|entry| kinds(entry.kind)) {
+        if !matches!(entry.extent, Extent::Waits(_)) {
+            partitions.extend(entry.scope.partition());
         }
+    }
+
+    let times = Harm::ORDER.concat().into_iter().filter(|kind| kind.is_time() && kinds(*kind));
+    for entry in times.flat_map(|kind| account.counted(kind)) {
+        partitions.extend(partitions_of_waits(entry));
     }
 
     for violation in &account.outcome.violations {
@@ -63,6 +68,26 @@ fn harmed_partitions(account: &Account<'_>) -> BTreeSet<Name> {
     for failure in account.outcome.timeline.failures() {
         if let ClientFailure::Send(partition, _) = failure {
             partitions.insert(*partition);
+        }
+    }
+    partitions
+}
+
+/// The partitions in which the clients of an entry have waited.
+fn partitions_of_waits(entry: &Harmed) -> Vec<Name> {
+    let mut partitions = Vec::from_iter(entry.scope.partition());
+    let Extent::Waits(waits) = &entry.extent else { return partitions };
+
+    for (_, waiter) in waits {
+        match waiter {
+            Waiter::Producer(outage) => partitions.push(outage.partition),
+            Waiter::Group { partition, .. } => partitions.push(*partition),
+            Waiter::Send { .. }
+            | Waiter::Member
+            | Waiter::Record(_)
+            | Waiter::Reader
+            | Waiter::Commit(_)
+            | Waiter::Failover { .. } => {}
         }
     }
     partitions

@@ -133,6 +133,7 @@ either!(Producer, ExternalProducer {
     fn end_transaction(self: &mut Self, now: Time, is_commit: bool, net: &mut Endpoint);
     fn may_have_committed(self: &Self) -> bool;
     fn waits(self: &Self, now: Time, waits: &mut Vec<Wait>) { else () };
+    fn take_new_waits(self: &mut Self) -> Option<Vec<Wait>> { else None };
     fn on_event(self: &mut Self, event: &mut Event, net: &mut Endpoint) -> bool { else false };
     fn on_timer(self: &mut Self, net: &mut Endpoint);
     fn deadline(self: &Self) -> Option<Time> { else None };

@@ -114,6 +114,22 @@ impl RunState {
         }
     }
 
+    /// Notes further waits of a client, whose other waits go on.
+    pub(crate) fn add_waits(&mut self, now: Time, name: Name, topic: &str, waits: &[Wait]) {
+        if self.waits.is_over || waits.is_empty() {
+            return;
+        }
+
+        let client = self.waits.client_or_insert(name, topic);
+        for &wait in waits {
+            let place = client.open.binary_search_by_key(&wait.partition, |(it, _)| it.partition);
+            if let Err(index) = place {
+                client.open.insert(index, (wait, now));
+                client.last_report.push(wait);
+            }
+        }
+    }
+
     /// Notes the start of a member's oldest pending commit, after the member has noted its waits.
     pub(crate) fn note_pending_commit(&mut self, member: Name, since: Option<Time>) {
         if let Some(client) = self.waits.clients.iter_mut().find(|client| client.name == member) {

@@ -302,7 +302,7 @@ impl Sketch {
             is_request: to == LEADER,
             sent: time(ms),
             arrived: Some(time(ms + 1)),
-            bytes: bytes.into(),
+            bytes: bytes.into().into_bytes().into(),
         });
     }
 }

@@ -13,12 +13,13 @@ use itertools::Itertools as _;
 use rustc_hash::FxBuildHasher;
 use smallvec::{Array, SmallVec};
 
-use crate::retention::Subject;
+use crate::retention::{Subject, is_of_member};
 
 #[derive(Default)]
 pub(crate) struct PackedEvents {
     patterns: IndexSet<Pattern, FxBuildHasher>,
-    streams: IndexMap<Name, Stream, FxBuildHasher>,
+    /// By partition, and by whether the events are those of members.
+    streams: IndexMap<(Name, bool), Stream, FxBuildHasher>,
 }
 
 #[derive(PartialEq, Hash)]
@@ -45,7 +46,7 @@ impl PackedEvents {
         });
         let (pattern, _) = self.patterns.insert_full(Pattern(pattern));
 
-        let stream = self.streams.entry(partition).or_default();
+        let stream = self.streams.entry((partition, is_of_member(&event.what))).or_default();
         let nanos = event.at.as_nanos() as i64;
         write((number - stream.last_number) as i64, &mut stream.bytes);
         write(nanos.wrapping_sub(stream.last_nanos), &mut stream.bytes);
@@ -62,7 +63,7 @@ impl PackedEvents {
 
     /// The events of a subject, in the order of their numbers.
     pub fn events(&self, subject: &Subject) -> impl Iterator<Item = (usize, TraceEvent)> {
-        let wanted = self.streams.iter().filter(|(partition, _)| subject.has(**partition));
+        let wanted = self.streams.iter().filter(|((name, is_of_member), _)| subject.has(*name, *is_of_member));
         let streams = wanted.map(|(_, stream)| self.unpack(&stream.bytes));
         streams.kmerge_by(|(number, _), (other, _)| number < other)
     }

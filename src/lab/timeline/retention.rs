@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use faultline_protocol::observe::Observation;
 pub use faultline_trace::Trace;
 use faultline_trace::{OperationError, TraceEvent, TraceKind};
 use faultline_world::name::Name;
@@ -27,16 +28,31 @@ pub enum Subject {
     /// [routine](TraceKind::is_routine).
     Partitions(BTreeSet<Name>),
     /// As [`Subject::Partitions`], and also what became of the batches of `siblings`. The sends and
-    /// acknowledgements of their single records, which are most events, may be missing.
+    /// acknowledgements of their single records, which are most events, may be missing. It has the
+    /// work of members in all partitions, because a member's wait can depend on any of that.
     WithSiblings {
         partitions: BTreeSet<Name>,
         siblings: BTreeSet<Name>,
     },
 }
 
+/// Whether a routine event is about a member's work, and not about the way of a record into a log.
+pub(crate) fn is_of_member(what: &TraceKind) -> bool {
+    matches!(
+        what,
+        TraceKind::Processed { .. }
+            | TraceKind::Committed { .. }
+            | TraceKind::Member(_)
+            | TraceKind::Observed(Observation::Share(..))
+    )
+}
+
 impl Subject {
-    pub fn has(&self, partition: Name) -> bool {
+    /// Whether it has the packed events of a partition that are, or are not, [of
+    /// members](is_of_member).
+    pub(crate) fn has(&self, partition: Name, is_of_member: bool) -> bool {
         match self {
+            Subject::WithSiblings { .. } if is_of_member => true,
             Subject::WithSiblings { siblings, .. } if siblings.contains(&partition) => true,
             _ => self.has_records_of(partition),
         }
@@ -63,7 +79,8 @@ impl Subject {
     }
 
     pub fn needs(&self, what: &TraceKind) -> bool {
-        !what.is_routine() || what.partition().is_none_or(|partition| self.has(partition))
+        !what.is_routine()
+            || what.partition().is_none_or(|partition| self.has(partition, is_of_member(what)))
     }
 }
 

@@ -109,6 +109,9 @@ pub(crate) fn may_surprise(facts: &Facts<'_>, conclusion: &Conclusion, harms: &[
         || facts.figures.has_failed_over()
 }
 
+/// The kinds that [`other_stories`] tells, even if the answer does not name them.
+pub(crate) const SURPRISES: [Harm; 3] = [Harm::Rto, Harm::Deleted, Harm::WrittenUnacknowledged];
+
 /// The stories of what is no harm, or is only a part of one, and may still surprise a reader.
 pub(crate) fn other_stories(
     run: &Run<'_>,

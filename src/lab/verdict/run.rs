@@ -158,8 +158,9 @@ fn judge(
     }
 
     // The indexes of the events are costly, and a run without harm needs none.
-    let partition = witness.as_ref().and_then(|wait| wait.scope.partition());
-    let trace = LazyCell::new(|| events_of_stories(&account, partition));
+    let told = Vec::from_iter(harms.iter().map(|harm| harm.kind).chain(modes::SURPRISES));
+    let is_told = |kind: Harm| told.iter().any(|told| told.includes(kind));
+    let trace = LazyCell::new(|| events_of_stories(&account, is_told, witness.as_ref(), None));
     let run = LazyCell::new(|| Run::of(&account, &trace));
 
     // On Apache Kafka, nobody sees which writes a faulty disk has dropped.

@@ -1,11 +1,11 @@
-//! Measures the goals of speed, which are ratios against the program of commit 47a7f61c.
+//! Measures the goals of speed, which are ratios against the program of commit 673b35dd.
 //!
 //! Both programs run as users start them, with one job. Times are processor time, as Linux reports
 //! it, so a busy machine changes them little.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -20,8 +20,6 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 /// A command line of `faultline`, and the goals for it.
 struct Work {
     arguments: &'static str,
-    /// What the old program does instead, if it cannot do this work.
-    yardstick: Option<&'static str>,
     goals: &'static [Goal],
 }
 
@@ -36,73 +34,56 @@ struct Goal {
 #[derive(Clone, Copy)]
 enum Figure {
     Time,
-    FirstOutput,
     Memory,
     /// The peak of the new program alone.
     Gigabytes,
 }
 
-const PARTITIONS: &str = "run benches/partitions-9000.toml --no-experiments";
-
 const WORKS: &[Work] = &[
     Work {
-        arguments: "run benches/mid-size.toml",
-        yardstick: None,
+        arguments: "run benches/production-10s.toml --no-experiments",
         goals: &[
-            Goal { name: "mid-size, first output", figure: Figure::FirstOutput, limit: 0.05 },
-            Goal { name: "mid-size, end", figure: Figure::Time, limit: 0.3 },
+            Goal { name: "production-10s, time", figure: Figure::Time, limit: 0.5 },
+            Goal { name: "production-10s, memory", figure: Figure::Memory, limit: 0.3 },
         ],
+    },
+    Work {
+        arguments: "run benches/production-60s.toml --no-experiments",
+        goals: &[Goal { name: "production-60s", figure: Figure::Gigabytes, limit: 4.0 }],
+    },
+    Work {
+        arguments: "run benches/zone.toml --no-experiments",
+        goals: &[Goal { name: "zone", figure: Figure::Time, limit: 0.6 }],
     },
     Work {
         arguments: "run benches/load.toml --no-experiments",
-        yardstick: None,
         goals: &[
-            Goal { name: "load, time", figure: Figure::Time, limit: 0.5 },
-            Goal { name: "load, memory", figure: Figure::Memory, limit: 0.5 },
+            Goal { name: "load, time", figure: Figure::Time, limit: 0.8 },
+            Goal { name: "load, memory", figure: Figure::Memory, limit: 0.6 },
         ],
-    },
-    Work {
-        arguments: PARTITIONS,
-        yardstick: None,
-        goals: &[Goal { name: "partitions-9000", figure: Figure::Time, limit: 0.2 }],
-    },
-    Work {
-        arguments: "run benches/members-250.toml --no-experiments",
-        yardstick: None,
-        goals: &[Goal { name: "members-250", figure: Figure::Time, limit: 0.35 }],
-    },
-    Work {
-        arguments: "run benches/week.toml --no-experiments",
-        yardstick: None,
-        goals: &[Goal { name: "week", figure: Figure::Time, limit: 0.5 }],
     },
     Work {
         arguments: "fuzz --seed 1 --seeds 200 --no-shrink",
-        yardstick: None,
-        goals: &[Goal { name: "fuzz", figure: Figure::Time, limit: 0.75 }],
-    },
-    Work {
-        arguments: "run benches/large-cluster.toml --no-experiments",
-        yardstick: Some(PARTITIONS),
-        goals: &[
-            Goal { name: "large-cluster, time", figure: Figure::Time, limit: 3.0 },
-            Goal { name: "large-cluster, memory", figure: Figure::Gigabytes, limit: 4.0 },
-        ],
+        goals: &[Goal { name: "fuzz", figure: Figure::Time, limit: 0.85 }],
     },
 ];
 
 /// What one command has used.
-struct Usage {
+pub struct Usage {
     seconds: f64,
-    seconds_to_first_output: f64,
-    gigabytes: f64,
+    pub gigabytes: f64,
+}
+
+/// Builds `faultline` as its users do.
+pub fn release_program() -> Result<PathBuf> {
+    let is_built = suites::shell("cargo build --release --quiet")?;
+    ensure!(is_built, "the release build failed");
+    Ok(root().join("target/release/faultline"))
 }
 
 pub fn measure(ledger: &mut Ledger, old: &Path) -> Result<()> {
     let old = old.canonicalize().with_context(|| old.display().to_string())?;
-    let is_built = suites::shell("cargo build --release --quiet")?;
-    ensure!(is_built, "the release build failed");
-    let new = root().join("target/release/faultline");
+    let new = release_program()?;
 
     for work in WORKS {
         let names: Vec<&str> = work.goals.iter().map(|goal| goal.name).collect();
@@ -112,21 +93,21 @@ pub fn measure(ledger: &mut Ledger, old: &Path) -> Result<()> {
 }
 
 fn rows(work: &Work, old: &Path, new: &Path) -> Result<Vec<Row>> {
-    let old = usage(old, work.yardstick.unwrap_or(work.arguments))?;
     let new = usage(new, work.arguments)?;
+
+    // The old program may not fit into this machine.
+    let is_compared = work.goals.iter().any(|goal| !matches!(goal.figure, Figure::Gigabytes));
+    let old = if is_compared { Some(usage(old, work.arguments)?) } else { None };
     let ratio = |new: f64, old: f64, unit: &str| {
         (new / old, "of the old", format!("{new:.2} {unit} against {old:.2} {unit}"))
     };
 
     let mut rows = Vec::new();
     for &Goal { name, figure, limit } in work.goals {
-        let (value, unit, measured) = match figure {
-            Figure::Time => ratio(new.seconds, old.seconds, "s"),
-            Figure::FirstOutput => {
-                ratio(new.seconds_to_first_output, old.seconds_to_first_output, "s")
-            }
-            Figure::Memory => ratio(new.gigabytes, old.gigabytes, "GB"),
-            Figure::Gigabytes => (new.gigabytes, "GB", "at the peak".to_owned()),
+        let (value, unit, measured) = match (figure, &old) {
+            (Figure::Time, Some(old)) => ratio(new.seconds, old.seconds, "s"),
+            (Figure::Memory, Some(old)) => ratio(new.gigabytes, old.gigabytes, "GB"),
+            _ => (new.gigabytes, "GB", format!("at the peak of {:.0} s", new.seconds)),
         };
 
         let verdict = if value <= limit { "met" } else { "missed" };
@@ -138,37 +119,33 @@ fn rows(work: &Work, old: &Path, new: &Path) -> Result<Vec<Row>> {
 
 /// Runs a command, and samples it until it ends.
 #[allow(clippy::disallowed_methods, reason = "benchmarks take real time")]
-fn usage(program: &Path, arguments: &str) -> Result<Usage> {
+pub fn usage(program: &Path, arguments: &str) -> Result<Usage> {
     let reports = tempfile::tempdir()?;
-    let output = tempfile::tempfile()?;
     let mut child = Command::new(program)
         .args(arguments.split(' '))
         .args(["--jobs", "1", "--out"])
         .arg(reports.path())
         .current_dir(root())
-        .stdout(output.try_clone()?)
+        .stdout(Stdio::null())
         .spawn()
         .with_context(|| format!("cannot start {}", program.display()))?;
 
-    let mut first_output = None;
     let mut peak = None;
     let (status, seconds) = loop {
         // A process that has ended keeps its times until it is waited for.
         let seconds = processor_seconds(child.id());
         peak = peak_gigabytes(child.id()).or(peak);
-        if first_output.is_none() && output.metadata()?.len() > 0 {
-            first_output = seconds;
-        }
 
         if let Some(status) = child.try_wait()? {
             break (status, seconds);
         }
         std::thread::sleep(SAMPLE_INTERVAL);
     };
-    ensure!(status.success(), "{} {arguments}: {status}", program.display());
+    // With 1, a scenario has missed its expectations.
+    ensure!(matches!(status.code(), Some(0 | 1)), "{} {arguments}: {status}", program.display());
 
     let (seconds, gigabytes) = seconds.zip(peak).context("this needs the /proc of Linux")?;
-    Ok(Usage { seconds, seconds_to_first_output: first_output.unwrap_or(seconds), gigabytes })
+    Ok(Usage { seconds, gigabytes })
 }
 
 fn processor_seconds(process: u32) -> Option<f64> {

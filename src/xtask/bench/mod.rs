@@ -1,5 +1,6 @@
 //! `cargo xtask-release bench`: measures the figures of docs/internals.md.
 
+mod budget;
 mod checkers;
 mod goals;
 mod load;
@@ -30,7 +31,7 @@ use crate::measured;
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`,
-    /// `checkers`, `fuzz`, `assess`.
+    /// `checkers`, `fuzz`, `assess`, `budget`.
     #[arg(value_name = "NAME")]
     only: Vec<String>,
     /// What to print on stdout.
@@ -39,7 +40,7 @@ pub struct BenchArgs {
     /// Also write the figures into docs/internals.md, with the commit.
     #[arg(long, conflicts_with = "only")]
     write: bool,
-    /// Measure the goals of speed instead, as ratios against this `faultline` of commit 47a7f61c.
+    /// Measure the goals of speed instead, as ratios against this `faultline` of commit 673b35dd.
     /// Their rows are named after the files in benches/, and `fuzz`. This needs Linux.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "write")]
     against: Option<PathBuf>,
@@ -128,9 +129,13 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
 
     let commit = if args.write { Some(measured::commit()?) } else { None };
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
+    let mut exceeded = Vec::new();
     match &args.against {
         Some(old) => goals::measure(&mut ledger, old)?,
-        None => measure_speeds(&mut ledger),
+        None => {
+            measure_speeds(&mut ledger);
+            exceeded = budget::measure(&mut ledger)?;
+        }
     }
 
     let rows = ledger.rows;
@@ -140,8 +145,20 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
     }
     if args.format == "json" {
         println!("{:#}", serde_json::json!({ "schema": 1, "rows": rows }));
-        return Ok(());
+    } else {
+        print_rows(&rows);
     }
+
+    anyhow::ensure!(
+        exceeded.is_empty(),
+        "these have risen by more than a fifth: {}. If that is intended, raise their budgets in {}",
+        exceeded.join("; "),
+        "src/xtask/bench/budget.rs"
+    );
+    Ok(())
+}
+
+fn print_rows(rows: &[Measurement]) {
     for Measurement { row, bare_loop } in rows {
         println!(
             "{:<42} {:>10} {:<16} bare loop {bare_loop:>4.1}  {}",
@@ -151,7 +168,6 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
             row.detail
         );
     }
-    Ok(())
 }
 
 fn measure_speeds(ledger: &mut Ledger) {

@@ -141,6 +141,12 @@ const SIMULATOR: &[Suite] = &[
              --include-ignored determinism::"],
     },
     Suite {
+        name: "budgets",
+        about: "a few small commands take at most a fifth more instructions and memory than before",
+        needs: &["valgrind"],
+        steps: &["cargo xtask-release bench budget"],
+    },
+    Suite {
         name: "assertions",
         about: "the system tests with checks for overflow and all assertions, and without madsim",
         needs: &[],

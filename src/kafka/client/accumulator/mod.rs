@@ -23,6 +23,9 @@ use crate::metadata::{LeaderAndEpoch, Metadata, TopicMetadata};
 use crate::partitioner::TopicPartitioner;
 use crate::transaction_manager::ProducerState;
 
+/// An outage leaves thousands of buffers behind, and a producer needs few of them afterwards.
+const SPARES_MAX: usize = 64;
+
 #[derive(Default)]
 struct PartitionQueue {
     /// The name is interned on first use.
@@ -59,8 +62,19 @@ pub(crate) enum Placement {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Appended {
     pub partition: i32,
-    /// The append created a batch or filled one, so the sender must run.
-    pub wakes_sender: bool,
+    /// `None` if the record has joined a batch that is still open, and alone in its queue.
+    pub change: Option<QueueChange>,
+}
+
+/// The reasons for which an append wakes Kafka's sender.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum QueueChange {
+    /// The queue was empty, and its new batch has room for more.
+    Opened,
+    /// The first batch is full, or a second one follows it now.
+    Filled,
+    /// The queue already had several batches.
+    Grew,
 }
 
 /// `buffer.memory` is used up.
@@ -180,6 +194,7 @@ impl RecordAccumulator {
         let queues = &mut self.topics[topic];
         let ratio = queues.ratio;
         let queue = queue_mut(&mut queues.partitions, partition);
+        let was_crowded = queue.batches.len() > 1;
         let into_open =
             queue.batches.back_mut().and_then(|last| last.try_append(id, timestamp, record));
         let (bytes, is_new) = match into_open {
@@ -202,7 +217,38 @@ impl RecordAccumulator {
             let partitioner = &mut self.topics[topic].partitioner;
             partitioner.on_appended(bytes, self.batch_size, can_switch, metadata, &mut self.rng);
         }
-        Ok(Appended { partition, wakes_sender: is_full || is_new })
+
+        let change = if was_crowded {
+            Some(QueueChange::Grew)
+        } else if is_full {
+            Some(QueueChange::Filled)
+        } else if is_new {
+            Some(QueueChange::Opened)
+        } else {
+            None
+        };
+        Ok(Appended { partition, change })
+    }
+
+    /// Does for one batch that was just opened what [`RecordAccumulator::ready`] does for all.
+    /// Returns the end of its linger, or `None` if it needs the whole check.
+    pub fn let_linger(
+        &mut self,
+        now: Time,
+        topic: usize,
+        partition: i32,
+        metadata: &Metadata,
+    ) -> Option<Time> {
+        let (name, queues) = self.topics.get_index_mut(topic)?;
+        let queue = &mut queues.partitions[partition as usize];
+        let LeaderAndEpoch { leader, epoch } = metadata.leader(name, partition);
+        if queue.muted || metadata.peer(leader?).is_none() {
+            return None;
+        }
+
+        let batch = queue.batches.front_mut()?;
+        batch.note_leader_epoch(epoch);
+        batch.lingers_until(now, self.linger, false)
     }
 
     /// Returns the sticky partition. A switch that waited for an open batch happens first, if that
@@ -378,8 +424,10 @@ impl RecordAccumulator {
             batch.records_bytes = batch.records.len();
             queues.ratio.observe(batch.records_bytes, batch.encoded.len() - HEADER_BYTES);
             let mut records = std::mem::take(&mut batch.records);
-            records.clear();
-            self.spare_records.push(records);
+            if self.spare_records.len() < SPARES_MAX {
+                records.clear();
+                self.spare_records.push(records);
+            }
         }
 
         let encoded = batch.encoded.clone();

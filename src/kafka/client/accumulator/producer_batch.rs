@@ -157,6 +157,13 @@ impl ProducerBatch {
             return None;
         }
 
+        // A vector that doubles would take up to twice `batch.size`.
+        let needed = self.records.len() + bytes;
+        if needed > self.records.capacity() {
+            let capacity = if needed <= self.bytes_max { (2 * needed).min(self.bytes_max) } else { 2 * needed };
+            self.records.reserve_exact(capacity - self.records.len());
+        }
+
         let headers =
             record.headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
         put_record(

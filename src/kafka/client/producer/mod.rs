@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use std::vec;
 
-use faultline_config::{Partitioner, ProducerConfig, Trait};
+use faultline_config::{Partitioner, ProducerConfig, RetryCounts, Trait};
 use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::{Limit, LimitEvent};
 use faultline_protocol::reasons::Awaited;
@@ -28,7 +28,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use crate::accumulator::{
-    BatchAttributes, Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max,
+    BatchAttributes, Candidate, Placement, ProducerBatch, QueueChange, RecordAccumulator, batch_bytes_max,
 };
 use crate::backoff::ExponentialBackoff;
 use crate::delivery::{Attempt, DeliveryReport, ProducerRecord, RecordId};
@@ -63,6 +63,13 @@ struct Waiting {
 enum Blocked {
     NoMetadata,
     OutOfMemory,
+}
+
+/// What an append has changed in the queue of a partition.
+struct Queued {
+    topic: usize,
+    partition: i32,
+    change: QueueChange,
 }
 
 struct InFlightBatch {
@@ -127,6 +134,12 @@ pub struct Producer {
     next_check_at: Option<Time>,
     /// No batch expires before this time.
     next_expiry_at: Option<Time>,
+    /// The sender's last run has left a batch that waits for something other than its time or its
+    /// connection.
+    has_held_back: bool,
+    /// The waits that have begun since [`Producer::take_new_waits`]. `None` if others may have
+    /// changed too.
+    new_waits: Option<Vec<Wait>>,
     completions: Vec<Completion<Tag>>,
     candidates: Vec<Candidate>,
 }
@@ -216,6 +229,8 @@ impl Producer {
             drain_from: BTreeMap::new(),
             next_check_at: None,
             next_expiry_at: None,
+            has_held_back: false,
+            new_waits: None,
             completions: Vec::new(),
             candidates: Vec::new(),
         }
@@ -291,14 +306,45 @@ impl Producer {
         }
 
         match self.place(now, &mut waiting) {
-            Ok(wakes_sender) if wakes_sender => self.run_once(now, net),
-            Ok(_) => {}
+            Ok(Some(queued)) => self.wake_sender(now, queued, net),
+            Ok(None) => {}
             Err(Blocked::NoMetadata | Blocked::OutOfMemory) => {
                 self.waiting.push_back(waiting);
                 self.run_once(now, net);
             }
         }
         id
+    }
+
+    /// Kafka's sender looks at all partitions after each new batch. While nothing else is due, a
+    /// look at that batch has the same result.
+    fn wake_sender(&mut self, now: Time, queued: Queued, net: &mut Endpoint) {
+        let Queued { topic, partition, change } = queued;
+        if change == QueueChange::Filled || !self.is_sender_idle(now) {
+            return self.run_once(now, net);
+        }
+
+        if change == QueueChange::Opened {
+            let Some(until) = self.accumulator.let_linger(now, topic, partition, &self.metadata)
+            else {
+                return self.run_once(now, net);
+            };
+            self.next_check_at = Time::earliest([self.next_check_at, Some(until)]);
+            if let Some(waits) = &mut self.new_waits {
+                waits.push(Wait::in_partition(partition, Awaited::Linger, None));
+            }
+        }
+        self.metadata.maybe_update(now, &mut self.rpc, Tag::Metadata, net);
+    }
+
+    /// Whether all older batches wait for a later timer or for an event of their connection.
+    fn is_sender_idle(&self, now: Time) -> bool {
+        !self.has_held_back
+            && !self.sends_all()
+            && self.transactions.is_none()
+            && self.config.client.retry_counts != RetryCounts::EveryFailure
+            && self.idempotence.as_ref().is_none_or(TransactionManager::is_settled)
+            && self.deadline().is_none_or(|deadline| now < deadline)
     }
 
     /// Returns false if the event belongs to another client.
@@ -413,6 +459,13 @@ impl Producer {
         }
     }
 
+    /// The waits that have begun since the last call. `None` if others may have begun or ended too,
+    /// so that the caller needs all [`Producer::waits`].
+    pub fn take_new_waits(&mut self) -> Option<Vec<Wait>> {
+        let waits = self.new_waits.replace(Vec::new());
+        if self.transactions.is_some() { None } else { waits }
+    }
+
     /// Whether no batch lingers now.
     fn sends_all(&self) -> bool {
         self.is_flushing || self.is_closed || self.waits_for_memory
@@ -491,6 +544,7 @@ impl Producer {
 
     /// Fails every batch (`RecordAccumulator.abortBatches`) and every waiting record.
     fn fail_all(&mut self, error: ClientError) {
+        self.new_waits = None;
         for in_flight in
             std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches)
         {
@@ -527,6 +581,7 @@ impl Producer {
 
     /// Does all work that needs no waiting (`Sender.runOnce`).
     fn run_once(&mut self, now: Time, net: &mut Endpoint) {
+        self.new_waits = None;
         self.is_flushing &= self.pending > 0;
         self.expire(now);
         self.keep_sequences(now, net);
@@ -701,8 +756,8 @@ impl Producer {
     }
 
     /// Chooses a record's partition and appends it to the accumulator, or fails the record
-    /// (`KafkaProducer.doSend`). Returns whether the sender must run.
-    fn place(&mut self, now: Time, waiting: &mut Waiting) -> Result<bool, Blocked> {
+    /// (`KafkaProducer.doSend`). Returns `None` if the sender need not run.
+    fn place(&mut self, now: Time, waiting: &mut Waiting) -> Result<Option<Queued>, Blocked> {
         let Waiting { id, record, metadata_version, .. } = waiting;
         let Some(metadata) = self.metadata.topic(&record.topic) else {
             self.metadata.add_topic(&record.topic);
@@ -726,7 +781,7 @@ impl Producer {
             }
             self.fail_transaction(error);
             self.fail_record(id, error);
-            return Ok(false);
+            return Ok(None);
         }
 
         let count = metadata.partitions.len();
@@ -777,7 +832,7 @@ impl Producer {
         if self.next_expiry_at.is_none() {
             self.next_expiry_at = Some(now + self.config.delivery_timeout);
         }
-        Ok(appended.wakes_sender)
+        Ok(appended.change.map(|change| Queued { topic, partition: appended.partition, change }))
     }
 
     fn complete(&mut self, now: Time, completions: &mut Vec<Completion<Tag>>) {

@@ -28,6 +28,7 @@ impl Producer {
     /// Sends one request to each ready broker, and returns whether it sent any
     /// (`Sender.sendProducerData`).
     pub(super) fn send_ready(&mut self, now: Time, net: &mut Endpoint) -> bool {
+        self.has_held_back = false;
         if self.accumulator.is_empty() {
             self.next_check_at = None;
             return false;
@@ -38,6 +39,7 @@ impl Producer {
         let check = self.accumulator.ready(now, &self.metadata, send_all, &mut candidates);
         self.next_check_at = check.next_check_at;
         if check.has_unknown_leader {
+            self.has_held_back = true;
             self.metadata.request_update();
         }
 
@@ -90,6 +92,7 @@ impl Producer {
     fn send_to_leader(&mut self, now: Time, candidates: &[Candidate], net: &mut Endpoint) -> bool {
         let leader = candidates[0].leader;
         let Some(peer) = self.metadata.peer(leader) else {
+            self.has_held_back = true;
             self.metadata.request_update();
             return false;
         };
@@ -137,6 +140,7 @@ impl Producer {
 
         let (request, batches) = self.drain(candidates);
         if batches.is_empty() {
+            self.has_held_back = true;
             return false;
         }
         self.assert_order(leader, &batches);

@@ -176,9 +176,8 @@ pub fn scopes_of(key: &str) -> Vec<Scope> {
 /// becomes `acks`.
 pub fn canonical_name(scope: Scope, key: &str) -> &str {
     match scope {
-        Scope::Broker | Scope::Topic => {
-            modelled(scope).into_iter().find(|k| k.alias == Some(key)).map_or(key, |k| k.name)
-        }
+        Scope::Broker => BROKER.iter().find(|it| it.alias == Some(key)).map_or(key, |it| it.name),
+        Scope::Topic => TOPIC.iter().find(|it| it.alias == Some(key)).map_or(key, |it| it.name),
         Scope::Producer | Scope::Consumer if client_keys().any(|java| java == key) => key,
         Scope::Producer | Scope::Consumer => profile::java_key(key).unwrap_or(key),
     }

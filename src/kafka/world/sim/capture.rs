@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::StoredBytes;
 use super::digest::fingerprint_of;
 use super::net::connecting_end;
 use crate::{BytesList, ConnId, Time};
 
 /// The most frames that a capture keeps.
 const FRAMES_MAX: usize = 200_000;
-/// The most bytes in the first frames. Records are shared with the logs, so they take less memory.
+/// The most bytes in the first frames. They are packed, so they take less memory.
 const BYTES_MAX: usize = 256 << 20;
 
 /// The frames that a capture keeps if it cannot keep all.
@@ -41,7 +42,7 @@ pub struct Captured {
     pub sent: Time,
     /// The time at which the receiving process got it, if it ever did.
     pub arrived: Option<Time>,
-    pub bytes: BytesList,
+    pub bytes: StoredBytes,
 }
 
 pub(super) struct Capture {
@@ -88,7 +89,7 @@ impl Capture {
         let is_request = connection == conn;
         // When a rule rejects a request, the capture shows what the client sees. That is its own
         // request, and the error that has replaced the server's response.
-        let bytes = if is_request { written } else { carried }.clone();
+        let bytes = StoredBytes::pack(if is_request { written } else { carried }.to_bytes());
         let frame = Captured { from, to, connection, is_request, sent: now, arrived: None, bytes };
         self.frames.push_back(frame);
         if self.frames.len() > FRAMES_MAX {

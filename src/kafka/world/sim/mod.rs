@@ -22,6 +22,7 @@ mod link_tests;
 mod model;
 mod net;
 mod pace;
+mod packed;
 #[cfg(madsim)]
 mod programs;
 mod scheduler;
@@ -43,6 +44,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 pub use self::capture::{Captured, FrameWindow, Frames};
+pub use self::packed::StoredBytes;
 use self::digest::Digest;
 pub use self::disk::{
     Change, Chooser, DiskFault, DiskScope, FaultId, Numbers, PAGE_BYTES, Pending, SimDisk, SimFile,

@@ -296,6 +296,13 @@ impl ProduceProcess {
     }
 
     fn note_waits(&mut self, now: Time) {
+        if !self.is_blocked
+            && self.outstanding.count > 0
+            && let Some(waits) = self.producer.take_new_waits()
+        {
+            return self.recorder.state().add_waits(now, self.spec.name, &self.spec.topic, &waits);
+        }
+
         self.recorder.state().note_waits(now, self.spec.name, &self.spec.topic, |waits| {
             if self.is_blocked {
                 waits.push(Wait::of(Awaited::Restart));

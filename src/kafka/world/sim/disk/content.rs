@@ -3,13 +3,14 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::BytesList;
+use crate::sim::StoredBytes;
 
-/// A file's bytes, optimised for appends: an append copies its data once, and a read copies
-/// nothing.
+/// A file's bytes, optimised for appends: an append copies its data once, and a read of recent
+/// bytes copies nothing.
 ///
 /// Pieces are immutable, so readers may keep them. Overwriting replaces a piece, and truncating
 /// drops or shortens it. Reads split the current block into pieces. When the block is full, one
-/// copy joins them to keep later reads cheap.
+/// copy joins them to keep later reads cheap, and is packed if that saves memory.
 #[derive(Default)]
 pub(super) struct Content {
     /// The pieces are adjacent and never empty.
@@ -23,19 +24,25 @@ pub(super) struct Content {
 
 struct Piece {
     start: u64,
-    bytes: Bytes,
+    end: u64,
+    /// After a truncation, they go beyond `end`.
+    bytes: StoredBytes,
 }
 
 impl Piece {
-    fn end(&self) -> u64 {
-        self.start + self.bytes.len() as u64
+    fn plain(start: u64, bytes: Bytes) -> Piece {
+        Piece { start, end: start + bytes.len() as u64, bytes: bytes.into() }
     }
 
     /// The part of this piece between the file positions `start` and `end`.
     fn slice(&self, start: u64, end: u64) -> Bytes {
-        let from = start.saturating_sub(self.start);
-        let to = end.min(self.end()) - self.start;
-        self.bytes.slice(from as usize..to as usize)
+        let from = start.saturating_sub(self.start) as usize;
+        let to = (end.min(self.end) - self.start) as usize;
+        self.bytes.slice(from..to)
+    }
+
+    fn whole(&self) -> Bytes {
+        self.slice(self.start, self.end)
     }
 }
 
@@ -73,7 +80,7 @@ impl Content {
             let bytes = self.tail.split().freeze();
             let start = self.tail_start;
             self.tail_start += bytes.len() as u64;
-            self.pieces.push(Piece { start, bytes });
+            self.pieces.push(Piece::plain(start, bytes));
         }
     }
 
@@ -88,15 +95,18 @@ impl Content {
             let start = one.start;
             let mut joined = Vec::with_capacity((self.tail_start - start) as usize);
             for piece in self.pieces.drain(first..) {
-                joined.extend_from_slice(&piece.bytes);
+                joined.extend_from_slice(&piece.whole());
             }
             assert!(start + joined.len() as u64 == self.tail_start, "pieces are adjacent");
-            self.pieces.push(Piece { start, bytes: joined.into() });
+            self.pieces.push(Piece::plain(start, joined.into()));
+        }
+
+        if let Some(block) = self.pieces.get_mut(first) {
+            block.bytes = StoredBytes::pack(block.whole());
         }
         self.block_start = self.tail_start;
     }
 
-    /// Reads without copying.
     pub(super) fn read(&mut self, position: u64, bytes_max: usize) -> BytesList {
         let end = position.saturating_add(bytes_max as u64).min(self.len());
         if position >= end {
@@ -111,7 +121,7 @@ impl Content {
             Some(_) | None => self.pieces.partition_point(|piece| piece.start <= position) - 1,
         };
         let piece = &self.pieces[first];
-        if end <= piece.end() {
+        if end <= piece.end {
             return piece.slice(position, end).into();
         }
 
@@ -135,7 +145,7 @@ impl Content {
             self.pieces.pop();
         }
         if let Some(last) = self.pieces.last_mut() {
-            last.bytes.truncate((len - last.start) as usize);
+            last.end = last.end.min(len);
         }
     }
 
@@ -147,8 +157,7 @@ impl Content {
             self.cut_tail();
             let from = self.split_at(position);
             let to = self.split_at(end);
-            let piece =
-                Piece { start: position, bytes: Bytes::copy_from_slice(&data[..overwritten]) };
+            let piece = Piece::plain(position, Bytes::copy_from_slice(&data[..overwritten]));
             self.pieces.splice(from..to, [piece]);
         }
         self.append(&data[overwritten..]);
@@ -158,12 +167,53 @@ impl Content {
     fn split_at(&mut self, position: u64) -> usize {
         let index = self.pieces.partition_point(|piece| piece.start < position);
         match index.checked_sub(1).map(|before| &mut self.pieces[before]) {
-            Some(before) if before.end() > position => {
-                let bytes = before.bytes.split_off((position - before.start) as usize);
-                self.pieces.insert(index, Piece { start: position, bytes });
+            Some(before) if before.end > position => {
+                let rest = before.slice(position, before.end);
+                before.end = position;
+                self.pieces.insert(index, Piece::plain(position, rest));
             }
             Some(_) | None => {}
         }
         index
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn a_file_of_padded_records_behaves_like_a_vector() {
+        let mut rng = rand_xoshiro::Xoshiro256PlusPlus::seed_from_u64(1);
+        let mut content = Content::default();
+        let mut expected = Vec::new();
+
+        for step in 0..3_000 {
+            let record = format!("{step:<0$}", rng.random_range(1..9_000)).into_bytes();
+            let position = rng.random_range(0..=expected.len());
+            match rng.random_range(0..100) {
+                0 => {
+                    content.truncate(position as u64);
+                    expected.truncate(position);
+                }
+                1..10 => {
+                    content.write(position as u64, &record);
+                    let end = expected.len().min(position + record.len());
+                    expected.splice(position..end, record);
+                }
+                10..50 => {
+                    let end = expected.len().min(position + 100_000);
+                    let read = content.read(position as u64, 100_000);
+                    assert!(read.to_vec() == expected[position..end], "step {step}");
+                }
+                _ => {
+                    content.append(&record);
+                    expected.extend(record);
+                }
+            }
+        }
+        assert!(content.pieces.iter().any(|piece| piece.bytes.is_packed()));
     }
 }

@@ -183,7 +183,7 @@ impl Servers {
         for frame in frames.into_iter().filter(|frame| *frame.from == *machine) {
             // The accepting end of a connection has the next id.
             let id = ConnId(frame.connection.0 + u64::from(!frame.is_request));
-            replicas.sent(id, &frame.bytes.into_bytes()).unwrap();
+            replicas.sent(id, &frame.bytes.to_bytes()).unwrap();
         }
     }
 
