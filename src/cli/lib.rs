@@ -60,7 +60,7 @@ const EXIT_CODES: &str = "\
 Exit codes:
   0  every expectation is met, and nothing is a bug
   1  an expectation failed or was not checked, a fault did not happen, or a bug or known defect
-     of Kafka showed up unexpectedly. With `run --on`, also if Kafka and the model differ.
+     of Kafka showed up unexpectedly. With `run --on`, only the run on Kafka counts.
      What Kafka cannot show is checked only on the model
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";
@@ -132,7 +132,7 @@ pub enum Command {
 #[derive(Args, Debug)]
 #[command(
     group = clap::ArgGroup::new("real").arg("on")
-        .conflicts_with_all(["seeds", "open", "log"])
+        .conflicts_with_all(["log"])
 )]
 #[command(after_help = format!("\
 Examples:
@@ -152,7 +152,7 @@ report.json of all runs, one directory above. With --seeds, the page shows one r
 variant: the first that failed, or the first that lost something. `faultline replay` repeats and
 explains the runs of a report.
 
-The harm, its mechanism and the table come first. Experiments then add Needs and Fix below, with
+The verdict, Why and what happened come first. Experiments then add Needs and Fix below, with
 the same result for any --jobs. Ctrl-C ends the work within a second, and reports what is known.
 SIGTERM ends the program at once.
 

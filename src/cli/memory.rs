@@ -14,10 +14,15 @@ use super::inform;
 const RUN_BYTES: f64 = 80e6;
 const MACHINE_BYTES: f64 = 500e3;
 const REPLICA_BYTES: f64 = 20e3;
-/// The cost of a record in the history and the timeline, beside its value.
-const RECORD_BYTES: f64 = 900.0;
+/// The cost of a record in the history, the timeline and the checks.
+const RECORD_BYTES: f64 = 650.0;
 /// The further cost of a record if the scenario has consumers.
-const READ_BYTES: f64 = 1500.0;
+const READ_BYTES: f64 = 700.0;
+/// A simulated disk does not store the padding of a value, so this is about all that one copy takes.
+const COPY_BYTES: f64 = 40.0;
+/// The events and the frames of a record, until a run has too many to keep them.
+const EARLY_RECORD_BYTES: f64 = 2_500.0;
+const EARLY_RECORDS: f64 = 100_000.0;
 
 /// Warns if `jobs` runs of the largest of these variants may not fit into this machine.
 pub fn warn<'a>(variants: impl IntoIterator<Item = (&'a Scenario, usize)>, jobs: usize) {
@@ -46,7 +51,7 @@ pub(crate) fn fitting_jobs(scenario: &Scenario, jobs: usize) -> usize {
 fn warning(name: &str, run_bytes: f64, jobs: usize, machine_bytes: f64) -> Option<String> {
     let advice = match (machine_bytes / run_bytes) as usize {
         fitting if fitting >= jobs => return None,
-        0 => "Use fewer records, smaller ones, or fewer partitions.".to_owned(),
+        0 => "Use fewer records, or fewer partitions.".to_owned(),
         fitting => format!("{jobs} runs at a time may not fit, so use --jobs {fitting}."),
     };
     Some(format!(
@@ -71,16 +76,22 @@ fn estimate(scenario: &Scenario, variant: &Variant) -> f64 {
 
     let has_readers = variant.workloads.iter().any(|workload| workload.load().is_none());
     let overhead = if has_readers { RECORD_BYTES + READ_BYTES } else { RECORD_BYTES };
-    for (_, load, _) in variant.producers() {
+    let mut all_records = 0.0;
+    for (_, load, config) in variant.producers() {
         let mut records = load.records as f64;
         if let (Some(duration), Some(rate)) = (scenario.duration, &load.rate)
             && !load.is_past
         {
             records = records.min(duration.as_secs_f64() * rate.records_per_second());
         }
-        bytes += records * (overhead + copies * load.value_bytes as f64);
+        all_records += records;
+
+        // An outage fills the producer's buffer with whole values.
+        bytes += (records * load.value_bytes as f64).min(config.buffer_memory as f64);
     }
-    bytes
+
+    bytes += all_records.min(EARLY_RECORDS) * EARLY_RECORD_BYTES;
+    bytes + all_records * (overhead + copies * COPY_BYTES)
 }
 
 /// The memory of this machine, or the lower limit of its container.

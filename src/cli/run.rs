@@ -549,6 +549,7 @@ impl<'a> Writer<'a> {
             let resources = Resources { budget, workers: workers.clone(), original, sweep };
             investigate(scenario, variant, text, &mut report, resources);
 
+            report.recording.folder = Some(self.folder(0).path().display().to_string());
             self.keep_small_copy(variant, &report);
             lock(collected).reports.insert(index, report);
         });

@@ -44,6 +44,10 @@ impl Sign {
     fn words(&self) -> String {
         format!("{}. {} {}", self.symptom, self.description, self.observation)
     }
+
+    fn searched_words(&self) -> String {
+        format!("{} {}", self.words(), own_words(self.mode))
+    }
 }
 
 /// The text of `faultline help symptoms`.
@@ -58,17 +62,19 @@ pub fn list(look: Look) -> String {
             faultline help a consumer skips records\n"
 }
 
-/// The symptom that is closest to a query, with its best matching modes first.
+/// The symptom that is closest to a query, with its best matching modes first. If the match is weak,
+/// the text lists all symptoms. It is `None` if no word matches.
 pub fn closest(query: &str, look: Look) -> Option<String> {
     let named = SIGNS.iter().filter(|sign| sign.symptom.eq_ignore_ascii_case(query));
     let mut ranked = named.collect_vec();
     if ranked.is_empty() {
-        let texts = SIGNS.iter().map(|sign| format!("{} {}", sign.words(), own_words(sign.mode)));
-        ranked.extend(
-            search::rank(&texts.collect_vec(), query).into_iter().map(|index| &SIGNS[index]),
-        );
+        let texts = SIGNS.iter().map(Sign::searched_words).collect_vec();
+        ranked.extend(search::rank(&texts, query).into_iter().map(|index| &SIGNS[index]));
+        if !is_clear_match(ranked.first()?, query) {
+            return Some(format!("No symptom clearly matches these words.\n\n{}", list(look)));
+        }
     }
-    let symptom = ranked.first()?.symptom;
+    let symptom = ranked[0].symptom;
 
     let mut text = format!("Closest symptom: {}\n", look.bold(symptom));
     text += "Its usual failure modes, and their signs on Kafka 4.4 with the Java client:\n\n";
@@ -90,6 +96,16 @@ pub fn closest(query: &str, look: Look) -> Option<String> {
         let _ = writeln!(text, "  faultline help {}", other.to_lowercase());
     }
     Some(text + "  faultline help symptoms\n")
+}
+
+/// Whether a sign has every word of the query, or most of them and more than any other symptom has.
+fn is_clear_match(best: &Sign, query: &str) -> bool {
+    let shared = |sign: &Sign| search::common_stems(&sign.searched_words(), query).len();
+    let wanted = search::common_stems(query, query).len();
+    let own = shared(best);
+
+    let mut others = SIGNS.iter().filter(|sign| sign.symptom != best.symptom);
+    own == wanted || (2 * own > wanted && others.all(|other| shared(other) < own))
 }
 
 /// What a mode looks like on a real cluster, once for each of its symptoms.

@@ -217,3 +217,12 @@ fn each_listed_symptom_can_be_asked_for() {
         assert!(text.starts_with(&format!("Closest symptom: {symptom}\n")), "{text}");
     }
 }
+
+#[test]
+fn a_weak_match_lists_the_symptoms_and_picks_none() {
+    for query in ["why does my consumer stall during deploy", "the broker is purple and smells"] {
+        let text = printed(&format!("faultline help {query}"), ".");
+        assert!(text.starts_with("No symptom clearly matches"), "{query}: {text}");
+        assert!(text.contains("A group lags or keeps rebalancing"), "{text}");
+    }
+}

@@ -257,6 +257,7 @@ fn the_readme_counts_the_findings_of_today() {
         .find(|section| section.starts_with("Problems without a known report"))
         .expect("it has this section");
     let rows = table.matches("\n| [").count();
+    let rows = rows - table.matches("### Two forms of one defect").count();
 
     assert!(include_str!("../../README.md").contains(&format!("[{rows} problems")));
 }

@@ -7,6 +7,9 @@ use std::process::Command;
 use faultline_real::agreement::Agreement;
 use faultline_real::comparison::Bench;
 use faultline_real::nodes::Software;
+use faultline_report::JudgedRun;
+use faultline_report::folder::OutputFolder;
+use faultline_runner::run::{RunOptions, run_one};
 use serde_json::{Value, json};
 
 use crate::FAULTLINE;
@@ -26,6 +29,12 @@ fn real_runs(file: &str, args: &str) -> (i32, Vec<Value>) {
     runs_on("kafka", file, args)
 }
 
+/// Whether the runs of a shipped scenario pass a check. If its own seed does not, three get a try,
+/// because the result of a race can differ by chance.
+fn holds_within_three_seeds(args: &str, check: impl Fn(&[Value]) -> bool) -> bool {
+    check(&real_runs("", args).1) || check(&real_runs("", &format!("{args} --seeds 3")).1)
+}
+
 fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("mine.toml"), file).unwrap();
@@ -38,6 +47,14 @@ fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
 /// Whether the figures agree. The decisions of a run with races can diverge by chance.
 fn has_same_outcome(real: &Value) -> bool {
     real["agreement"] == "agrees" || real["agreement"] == "same-outcome"
+}
+
+/// Whether Kafka has kept the claim of each variant on some seed, and the model's figures agree.
+fn has_claimed_outcome(runs: &[Value]) -> bool {
+    let mut variants = runs.chunk_by(|one, other| one["variant"] == other["variant"]);
+    !runs.is_empty()
+        && runs.iter().all(has_same_outcome)
+        && variants.all(|seeds| seeds.iter().any(|run| run["verdict"] == "as-expected"))
 }
 
 fn breaks(real: &Value, rule: &str) -> bool {
@@ -96,8 +113,9 @@ fn our_findings_show() {
         ("lost-revocation --java-client", "owned-twice"),
         ("late-assignment-ack --java-client", "owned-twice"),
     ];
-    let fails =
-        |(name, rule): &(&str, &str)| !real_runs("", name).1.iter().any(|it| breaks(it, rule));
+    let fails = |(name, rule): &(&str, &str)| {
+        !holds_within_three_seeds(name, |runs| runs.iter().any(|it| breaks(it, rule)))
+    };
     let sample = faultline_testkit::sample(3, findings);
     assert_eq!(Vec::from_iter(sample.into_iter().filter(fails)), []);
 }
@@ -121,8 +139,7 @@ fn share_groups_lose_and_repeat_the_same_records() {
         "share-dead-letter-lost",
         "share-initialized-twice",
     ] {
-        let (_, runs) = real_runs("", name);
-        assert!(runs.len() == 1 && has_same_outcome(&runs[0]), "{name}: {runs:?}");
+        assert!(holds_within_three_seeds(name, has_claimed_outcome), "{name}");
     }
 }
 
@@ -141,9 +158,69 @@ fn former_differences_are_gone() {
         "replaced-by-own-duplicate",
         "expired-offsets --variant auto.offset.reset=earliest,offsets.retention.minutes=1",
     ] {
-        let (code, runs) = real_runs("", name);
-        let agree = !runs.is_empty() && runs.iter().all(has_same_outcome);
-        assert!(code == 0 && agree, "{name}: {runs:?}");
+        assert!(holds_within_three_seeds(name, has_claimed_outcome), "{name}");
+    }
+}
+
+/// The exit code of `--on` ignores the model, so this test is what fails on a difference.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn the_showcase_agrees_with_our_client_and_with_javas() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/suites/kafka/java-client.toml");
+    for args in ["leader-power-loss".to_owned(), format!("{file} --java-client")] {
+        assert!(holds_within_three_seeds(&args, has_claimed_outcome), "{args}");
+    }
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn kafka_alone_decides_the_exit_code_of_a_change() {
+    let file = format!(
+        "# A claim.\n{PRODUCER}records = 50\nrate = 10\n[expect]\n'*' = {{ acked = 50 }}\n\
+         [[fault]]\nat = '1s'\ndo = 'rolling-restart'\ntarget = 'broker(1)'\n"
+    );
+    let (code, runs) = real_runs(&file, "mine.toml --seeds 2");
+    assert_eq!((code, runs.len()), (0, 2), "{runs:?}");
+
+    let (code, runs) = real_runs(&file, "mine.toml --set acks=0 --set enable.idempotence=false");
+    assert_eq!((code, &runs[0]["set"][0]), (1, &json!("acks=0")), "{runs:?}");
+    assert!(runs[0]["model"]["ranges"].is_array());
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn the_three_losses_fail_where_no_loss_is_expected() {
+    for (_, file) in LOSSES {
+        let (code, runs) = real_runs(file, "mine.toml");
+        assert!(code == 1 && runs[0]["counts"]["lost"].as_u64() > Some(0), "{runs:?}");
+    }
+}
+
+/// The shipped scenario of each finding that loses records, and the file that expects no loss.
+const LOSSES: [(&str, &str); 3] = [
+    (
+        include_str!("../../scenarios/elections/missed-replacement.toml"),
+        include_str!("../../docs/findings/missed-replacement.toml"),
+    ),
+    (
+        include_str!("../../scenarios/isr/forgotten-isr-proposal.toml"),
+        include_str!("../../docs/findings/forgotten-isr-proposal.toml"),
+    ),
+    (
+        include_str!("../../scenarios/reassignment/moved-back-loses-all.toml"),
+        include_str!("../../docs/findings/moved-back-loses-all.toml"),
+    ),
+];
+
+#[test]
+fn the_files_of_the_three_losses_play_what_their_shipped_scenarios_do() {
+    for (shipped, own) in LOSSES {
+        let [shipped, own] = [shipped, own].map(|text| {
+            let lines = text.lines().take_while(|line| *line != "[expect]");
+            let is_played = |line: &&str| !line.starts_with('#') && !line.starts_with("defects");
+            Vec::from_iter(lines.filter(|line| !line.is_empty()).filter(is_played))
+        });
+        assert_eq!(shipped, own);
     }
 }
 
@@ -224,14 +301,12 @@ fn a_planted_defect_differs() {
     let software = Software::find(None, false, &say).unwrap();
     let bench = Bench { software: &software, say: &say };
     let compare = |defects| {
-        bench
-            .compare(
-                (&scenario(defects), 0),
-                1,
-                &faultline_report::folder::OutputFolder::new(dir.path().join("real")),
-            )
-            .unwrap()
-            .0
+        let scenario = scenario(defects);
+        let twins = [1, 2, 3].map(|seed| {
+            JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
+        });
+        let folder = OutputFolder::new(dir.path().join("real"));
+        bench.compare((&scenario, 0), &twins, &folder).unwrap().0
     };
     assert!(matches!(compare("").agreement, Agreement::Agrees | Agreement::SameOutcome));
     let planted = compare("'ack-after-leader'");

@@ -89,7 +89,7 @@ enum Format {
     Human,
     /// The explanations as values.
     Json,
-    /// A table and the first explanation, for a pull request.
+    /// The answer, for a pull request.
     Markdown,
     /// A row for each record of one run.
     Csv,

@@ -8,12 +8,12 @@ const SOFTWARE: [&str; 6] =
 /// The options that select the real side.
 #[derive(Args, Debug)]
 pub struct RealArgs {
-    /// Play each scenario on Kafka's own code. `run` compares it with the model, and `fuzz`
-    /// searches it for bugs. A seed repeats such a run exactly. A short one takes about half a
-    /// minute of one processor. Kafka comes from $KAFKA_HOME, or else is installed from Maven
-    /// Central into ~/.cache/kafka-reference. The default release is 4.4.
+    /// Play each scenario on Kafka's own code. `run` judges Kafka's run, with the model's range
+    /// beside it, and `fuzz` searches Kafka for bugs. A seed repeats such a run exactly. A short
+    /// one takes about half a minute of one processor, and six brokers take about three. Kafka
+    /// comes from $KAFKA_HOME, or else is installed from Maven Central into
+    /// ~/.cache/kafka-reference. The default release is 4.4.
     #[arg(long, value_name = "KAFKA", value_parser = SOFTWARE)]
-    #[arg(conflicts_with = "set")]
     pub on: Option<String>,
     /// With --on: the workloads use Kafka's own Java client there, in place of the simulated one.
     #[arg(long, requires = "on")]

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::html::{Pictures, View, html, tab_of, told};
 use super::index::{self, Row};
-use crate::answer::EDITED_FILE;
+use crate::answer::{EDITED_FILE, SMALL_COPY};
 use crate::chart::{self, Incident, Layout, Marker, Picture};
 use crate::diagram::{Diagram, capture, diagram};
 use crate::folder::OutputFolder;
@@ -31,9 +31,6 @@ pub const LISTED: Neighbours = Neighbours { home: Some("../index.html"), picture
 const CHARTS: [&str; 2] = ["incident.svg", "variants.svg"];
 /// The files of the sequence diagram, if the report has one.
 const DIAGRAMS: [&str; 3] = ["sequence.svg", "sequence.mmd", "sequence.zh.svg"];
-
-/// The scenario on which the experiments of a large one have run.
-const SMALL_COPY: &str = "small-copy.toml";
 
 /// A page shows the incident in so many variants, and in the one that its answer is about.
 const VIEWS_MAX: usize = 6;

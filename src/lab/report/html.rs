@@ -137,9 +137,6 @@ pub fn html(
     };
     let player = if tabs.is_empty() { None } else { Some(render_player(tabs, opens)) };
 
-    let divergence = leading.recording.divergence.as_ref();
-    let divergence = divergence.map(|first| in_all_languages(|language| first.text(language)));
-
     let values = context! {
         scenario => first.scenario.as_str(),
         title => title(all),
@@ -147,7 +144,6 @@ pub fn html(
         heading => Value::from(
             Serde(in_all_languages(|language| page_title(leading, all, language)))),
         answers => Value::from(Serde(in_all_languages(|language| Answer::of(all, language)))),
-        divergence => Value::from(Serde(divergence)),
         says => first.title.as_str(),
         assumed => Value::from(Serde(texts_of(&first.assumed))),
         has_planted_defect => all.iter().any(crate::phrases::has_planted_defect),

@@ -136,6 +136,8 @@ pub struct RunJson<'a> {
     on: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     jvm: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model: Option<&'a crate::OnModel>,
     variant: &'a IndexMap<String, String>,
     assumed: &'a str,
     seed: u64,
@@ -223,6 +225,7 @@ impl<'a> RunJson<'a> {
             set: &run.overrides,
             on: recording.on.as_deref(),
             jvm: recording.jvm.as_deref(),
+            model: recording.model.as_ref(),
             variant: &run.variant,
             assumed: &run.assumed,
             seed: run.seed,

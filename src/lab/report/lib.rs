@@ -58,9 +58,10 @@ pub use faultline_statement::{Confirmed, Mode};
 pub use faultline_timeline::Figure;
 pub use faultline_verdict::{
     Application, Bug, Causes, Check, Counts, Decided, Divergence, Effect, ExpectationReport,
-    Expectations, Experiment, Factor, FaultReport, Goal, JudgedRun, NextDecision, Obstacle,
-    Occurrence, Outages, Remedy, RemedyKind, ResultReport, SCHEMA, Settings, Total, TriedChange,
-    Verdict, View, ask_for_difference, assumed, count_records, produce_latency, rule_of, series,
+    Expectations, Experiment, Factor, FaultReport, Goal, JudgedRun, ModelRange, NextDecision,
+    Obstacle, Occurrence, OnModel, Outages, Remedy, RemedyKind, ResultReport, SCHEMA, Settings,
+    Total, TriedChange, Verdict, View, ask_for_difference, assumed, count_records, produce_latency,
+    rule_of, series,
 };
 pub use headline::{all_clear, headline, is_harmless, result, run_name, title};
 pub use html::tab;

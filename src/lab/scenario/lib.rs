@@ -36,6 +36,7 @@ mod machines;
 mod mirror;
 mod model;
 mod overrides;
+pub mod playable;
 mod properties;
 mod quantity;
 mod reduction;

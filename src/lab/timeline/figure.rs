@@ -11,6 +11,7 @@
     Ord,
     Hash,
     Debug,
+    strum::EnumIter,
     strum::EnumString,
     strum::IntoStaticStr
 )]

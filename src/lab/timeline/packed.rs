@@ -63,7 +63,10 @@ impl PackedEvents {
 
     /// The events of a subject, in the order of their numbers.
     pub fn events(&self, subject: &Subject) -> impl Iterator<Item = (usize, TraceEvent)> {
-        let wanted = self.streams.iter().filter(|((name, is_of_member), _)| subject.has(*name, *is_of_member));
+        let wanted = self
+            .streams
+            .iter()
+            .filter(|((name, is_of_member), _)| subject.has(*name, *is_of_member));
         let streams = wanted.map(|(_, stream)| self.unpack(&stream.bytes));
         streams.kmerge_by(|(number, _), (other, _)| number < other)
     }

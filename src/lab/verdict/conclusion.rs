@@ -249,8 +249,11 @@ impl Facts<'_> {
         for expectation in &self.account.variant.expect {
             let is_seen = self.account.servers == Servers::Model
                 || faultline_judge::is_seen_on_kafka(&expectation.metric);
-            let is_hidden_by_client = self.account.outcome.state.has_unseen_commits
-                && expectation.metric.parse().is_ok_and(Figure::is_of_commit_failures);
+            let state = &self.account.outcome.state;
+            let is_hidden_by_client = expectation.metric.parse().is_ok_and(|figure: Figure| {
+                (state.has_unseen_commits && figure.is_of_commit_failures())
+                    || (state.has_unseen_attempts && figure == Figure::Unknown)
+            });
             if is_seen && !is_hidden_by_client {
                 observed.push(expectation.clone());
             } else {

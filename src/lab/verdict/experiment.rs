@@ -76,6 +76,9 @@ pub struct Remedy {
     /// client's own note.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "in_english")]
     pub caveats: Vec<&'static str>,
+    /// Apache Kafka can play the changed file.
+    #[serde(skip)]
+    pub is_playable_on_kafka: bool,
     /// The text of the changed file, with only the variant of the run.
     #[serde(skip)]
     pub scenario: String,

@@ -13,7 +13,7 @@ use faultline_world::name::Name;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::Divergence;
+use crate::{Divergence, OnModel};
 
 /// The number of trace lines that are kept before a violation, or before a run got stuck.
 const LEADING_EVENTS_MAX: usize = 12;
@@ -27,6 +27,10 @@ pub struct Recording {
     pub jvm: Option<String>,
     /// The first decision of such a run that the model does not share.
     pub divergence: Option<Divergence>,
+    /// What the model does in place of such a run.
+    pub model: Option<OnModel>,
+    /// The folder of its report, if an answer must name a scenario that is saved there.
+    pub folder: Option<String>,
     /// A second run with the same seed went differently, so nothing promises a replay.
     pub is_unrepeatable: bool,
     pub digest: String,
@@ -50,6 +54,8 @@ impl Recording {
             on: None,
             jvm: None,
             divergence: None,
+            model: None,
+            folder: None,
             is_unrepeatable: false,
             digest: format!("{:016x}", outcome.digest),
             event_digests: Vec::new(),

@@ -75,6 +75,10 @@ pub struct Seen {
     commit_errors: BTreeSet<String>,
     /// Its client has hidden the errors of automatic commits.
     has_unseen_commits: bool,
+    /// The figures that need the attempts of a producer, or unmet expectations about those.
+    of_attempts: BTreeSet<String>,
+    /// Its client has hidden those attempts.
+    has_unseen_attempts: bool,
 }
 
 impl Seen {
@@ -128,14 +132,21 @@ impl Seen {
             if expectation.figure.is_some_and(faultline_timeline::Figure::is_of_commit_failures) {
                 seen.commit_errors.insert(name.clone());
             }
+            if expectation.figure == Some(Unknown) {
+                seen.of_attempts.insert(name.clone());
+            }
             seen.set(Kind::Error, name, 1);
         }
 
         seen.has_unseen_commits = outcome.state.has_unseen_commits;
+        seen.has_unseen_attempts = outcome.state.has_unseen_attempts;
+        seen.of_attempts.insert(Unknown.name().to_owned());
         for failure in outcome.timeline.failures() {
             let Some((kind, name)) = error_of(failure) else { continue };
-            if matches!(failure, ClientFailure::Commit(_)) {
-                seen.commit_errors.insert(name.clone());
+            match failure {
+                ClientFailure::Commit(_) => _ = seen.commit_errors.insert(name.clone()),
+                ClientFailure::Attempt(_) => _ = seen.of_attempts.insert(name.clone()),
+                ClientFailure::Send(..) | ClientFailure::Read(_) => {}
             }
             seen.set(kind, name, 1);
         }
@@ -298,7 +309,7 @@ impl Figure {
     }
 
     /// Whether it is an error that a producer has retried.
-    pub fn is_retry(&self) -> bool {
+    fn is_retry(&self) -> bool {
         self.name.starts_with(RETRIED)
     }
 
@@ -354,6 +365,9 @@ pub(crate) fn figures_of_trials(
         all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
     if runs().any(|seen| seen.has_unseen_commits) {
         names.retain(|(_, name)| !runs().any(|seen| seen.commit_errors.contains(name)));
+    }
+    if runs().any(|seen| seen.has_unseen_attempts) {
+        names.retain(|(_, name)| !runs().any(|seen| seen.of_attempts.contains(name)));
     }
     let is_calm = is_calm(scenario, variant);
 
@@ -425,6 +439,13 @@ impl Agreement {
             return Some(Agreement::Differs { differences });
         }
         if figures.iter().any(Figure::is_in_doubt) { None } else { Some(Agreement::Agrees) }
+    }
+
+    /// Decides without further runs, so a figure that is still in doubt counts as different.
+    pub(crate) fn so_far(figures: &[Figure]) -> Agreement {
+        let far = figures.iter().filter(|figure| figure.is_in_doubt());
+        let differences = Vec::from_iter(far.map(|figure| figure.name.clone()));
+        if differences.is_empty() { Agreement::Agrees } else { Agreement::Differs { differences } }
     }
 
     pub fn differs(&self) -> bool {
@@ -581,6 +602,26 @@ mod tests {
             let real = Seen { has_unseen_commits, ..Seen::default() };
             let compared = figures(&scenario, 0, &simulated, &[real], Tolerance::OF_SEEDS);
             assert_eq!(compared.is_empty(), has_unseen_commits);
+        }
+    }
+
+    #[test]
+    fn unknown_outcomes_are_compared_only_if_the_real_client_shows_its_attempts() {
+        use faultline_runner::run::{RunOptions, run_one};
+
+        let text = "# Sends expire.\ntopic = [{ name = 't', replicas = [[1]] }]\n\
+            fault = [{ at = '1s', do = 'pause', target = 'broker(1)', for = '9s' }]\n\
+            [[workload]]\nkind = 'produce'\ntopic = 't'\nrecords = 50\nrate = 10\nacks = 'all'\n\
+            config = { 'request.timeout.ms' = 1000, 'delivery.timeout.ms' = 2000 }";
+        let scenario = faultline_scenario::parse("mine", "", text).unwrap();
+        let outcome = run_one(&scenario, 0, 1, RunOptions::default());
+        let model = [Seen::of(&JudgedRun::figures(&scenario, 0, &outcome), &outcome)];
+
+        for has_unseen_attempts in [false, true] {
+            let real = Seen { has_unseen_attempts, ..model[0].clone() };
+            let compared = figures(&scenario, 0, &model, &[real], Tolerance::OF_SEEDS);
+            let has = |name| compared.iter().any(|figure| figure.name == name);
+            assert_eq!([has("failed"), has("unknown")], [true, !has_unseen_attempts]);
         }
     }
 

@@ -1,5 +1,4 @@
-//! Plays a scenario on Apache Kafka and on the model, with as many seeds as [`agreement`] needs for
-//! a result.
+//! Plays a scenario on Apache Kafka and on the model, and compares the two by [`agreement`].
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,13 +10,13 @@ use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Keep, Kept};
 use faultline_report::folder::OutputFolder;
 use faultline_report::page::Packing;
-use faultline_report::{Divergence, JudgedRun};
+use faultline_report::{Divergence, JudgedRun, ModelRange, OnModel, Text};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{SavedScenario, Scenario};
-use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use crate::agreement::{self, Agreement, Figure, Kind, REAL_RUNS, Seen, Tolerance, Trial};
+use crate::agreement::{self, Agreement, Figure, REAL_RUNS, Seen, Tolerance, Trial};
 use crate::decisions::Decisions;
 use crate::nodes::{Placement, Played, Software, imitate, placement, play};
 
@@ -51,6 +50,8 @@ pub struct Comparison {
     pub real_runs: usize,
     /// The directory with the reports and logs of the real runs, if there were any.
     pub files: Option<PathBuf>,
+    #[serde(skip)]
+    ranges: Vec<ModelRange>,
 }
 
 impl Comparison {
@@ -64,31 +65,31 @@ impl Comparison {
             seeds: 0,
             real_runs: 0,
             files: None,
+            ranges: Vec::new(),
         }
     }
 
-    /// A sentence with the model's range of each harm that depends on the seed, or that differs.
-    pub fn ranges(&self) -> Option<String> {
-        let is_harm = |figure: &Figure| match figure.kind {
-            Kind::Count => figure.name != "acked",
-            Kind::Millis => ["longest pause", "stall"].contains(&figure.name.as_str()),
-            Kind::Fatal => true,
-            Kind::Error => figure.name.starts_with("broken"),
+    /// What the report of a real run says of the model. `twin` is the model's run of its seed.
+    fn on_model(&self, twin: &JudgedRun) -> Option<OnModel> {
+        let (result, differences) = match &self.agreement {
+            Agreement::Agrees => ("agrees", &[][..]),
+            Agreement::SameOutcome => ("same-outcome", &[][..]),
+            Agreement::Differs { differences } => ("differs", &differences[..]),
+            Agreement::Incomparable { .. } => return None,
         };
+        let fields = json!({
+            "result": result,
+            "seeds": self.seeds,
+            "text": format!("`{}`", differences.join("`, `")),
+            "is_certain": self.figures.iter().any(Figure::differs),
+            "amount": REAL_RUNS,
+        });
 
-        let mut ranges = Vec::new();
-        for figure in &self.figures {
-            let is_constant = figure.real.iter().chain([&figure.least, &figure.most]).all_equal();
-            if figure.differs() || (is_harm(figure) && !is_constant) {
-                let [range, _] = figure.cells();
-                ranges.push(format!("`{}` {range}", figure.name));
-            }
-        }
-
-        if ranges.is_empty() {
-            return None;
-        }
-        Some(format!("The model's range over {} seeds: {}.", self.seeds, ranges.join(", ")))
+        Some(OnModel {
+            agreement: Text::say("agreement", fields),
+            ranges: self.ranges.clone(),
+            twin: if differences.is_empty() { Some(Box::new(twin.clone())) } else { None },
+        })
     }
 
     /// The figures that `is_shown` accepts, as a table. `name` is that of the real software.
@@ -96,7 +97,11 @@ impl Comparison {
         let head = [String::new(), format!("model, {} seeds", self.seeds), name.to_owned()];
         let row = |figure: &Figure| {
             let [range, real] = figure.cells();
-            [figure.name.clone(), range, if figure.differs() { real + "  differs" } else { real }]
+            [
+                figure.name.clone(),
+                range,
+                if figure.is_in_doubt() { real + "  differs" } else { real },
+            ]
         };
         let rows: Vec<[String; 3]> =
             self.figures.iter().filter(|figure| is_shown(figure)).map(row).collect();
@@ -147,18 +152,18 @@ impl Summary {
 }
 
 impl Bench<'_> {
-    /// Compares a variant that Kafka can play, from `seed` on. Each real run has a folder in
-    /// `folder`, from which earlier ones are deleted. It also returns their reports, the most
-    /// telling first.
+    /// Plays the seeds of a variant that Kafka can play, and compares them with the model. `twins`
+    /// are the model's runs of these seeds, which are consecutive. Each real run has a folder in
+    /// `folder`, from which earlier ones are deleted. It also returns their reports.
     pub fn compare(
         &self,
         (scenario, variant): (&Scenario, usize),
-        seed: u64,
+        twins: &[JudgedRun],
         folder: &OutputFolder,
     ) -> io::Result<(Comparison, Vec<JudgedRun>)> {
         folder.clear()?;
 
-        let first = run_one(scenario, variant, seed, RunOptions::default());
+        let first = run_one(scenario, variant, twins[0].seed, RunOptions::default());
         let mut runs = Vec::new();
         let play = |ordinary: &RunOutcome| {
             let (report, played) = self.play((scenario, variant), folder, ordinary.seed)?;
@@ -169,32 +174,17 @@ impl Bench<'_> {
             runs.push((report, played));
             Ok(measured)
         };
-        let sides = Sides {
-            scenario,
-            variant,
-            first: &first,
-            sees_retries: !self.software.has_java_client,
-        };
-        let mut comparison = sides.decide(play, self.say)?;
+        let sides = Sides { scenario, variant, first: &first, seeds: twins.len() };
+        let mut comparison = sides.decide(play)?;
 
         let mut reports = Vec::new();
-        for (mut report, played) in runs {
+        for ((mut report, played), twin) in runs.into_iter().zip(twins) {
             let divergence = comparison.divergences.iter().find(|first| first.seed == report.seed);
-            if let Some(divergence) = divergence {
-                report.recording.divergence = Some(divergence.clone());
-                save(&mut report, &played, folder)?;
-            }
+            report.recording.divergence = divergence.cloned();
+            report.recording.model = comparison.on_model(twin);
+            report.overrides.clone_from(&twin.overrides);
+            save(&mut report, &played, folder)?;
             reports.push(report);
-        }
-
-        // A witness is reported with the first seed that shows it on Kafka.
-        let own = seen(scenario, variant, &first);
-        let shows_witness = |run: &usize| {
-            let mut wanted = comparison.figures.iter().filter(|figure| own.is_witness_of(figure));
-            wanted.all(|figure| figure.real.get(*run).is_some_and(|value| *value > 0))
-        };
-        if let Some(run) = (0..reports.len()).find(shows_witness) {
-            reports.swap(0, run);
         }
 
         comparison.files = Some(folder.path().to_owned());
@@ -245,14 +235,17 @@ fn save(report: &mut JudgedRun, played: &Played, folder: &OutputFolder) -> io::R
 
 /// All that is compared of one run.
 struct Measured {
+    report: JudgedRun,
     seen: Seen,
     decisions: Decisions,
 }
 
 impl Measured {
+    /// A run of the model is measured as one on Kafka is.
     fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Measured {
+        let report = JudgedRun::on_kafka(scenario, variant, outcome, String::new());
         let decisions = Decisions::of(&scenario.variants[variant], outcome);
-        Measured { seen: seen(scenario, variant, outcome), decisions }
+        Measured { seen: Seen::of(&report, outcome), report, decisions }
     }
 }
 
@@ -268,17 +261,16 @@ struct Sides<'a> {
     variant: usize,
     /// The model's ordinary run of the first seed.
     first: &'a RunOutcome,
-    /// The Java producer does not tell its application which errors it has retried.
-    sees_retries: bool,
+    /// The number of seeds that Kafka plays, which is at least one.
+    seeds: usize,
 }
 
 impl Sides<'_> {
-    /// Makes runs on both sides until there is a result. `play` makes the real run for an ordinary
+    /// Makes the runs on both sides. `play` makes the real run for an ordinary
     /// run of the model, and fails with a reason if no cluster came up.
     fn decide(
         &self,
         mut play: impl FnMut(&RunOutcome) -> io::Result<Result<Measured, String>>,
-        say: &dyn Fn(&str),
     ) -> io::Result<Comparison> {
         let mut trials: Vec<Trial> = Vec::new();
         let mut simulated: BTreeMap<Placement, Simulated> = BTreeMap::new();
@@ -294,20 +286,17 @@ impl Sides<'_> {
                 }
             };
 
-            let model =
-                simulated.entry(placement(&ordinary)).or_insert_with(|| self.simulate(&ordinary));
+            let model = simulated
+                .entry(placement(&ordinary))
+                .or_insert_with(|| self.simulate(&ordinary, &mut result.ranges));
             result.divergences.extend(real.decisions.divergence(&model.decisions));
             result.unplaced.extend(real.decisions.unplaced(&model.decisions));
 
             trials.push(Trial { real: real.seen, simulated: model.seen.clone() });
             result.figures = self.figures(&trials);
-            if let Some(agreement) = Agreement::of(&result.figures) {
-                break agreement;
+            if trials.len() == self.seeds {
+                break Agreement::so_far(&result.figures);
             }
-
-            let open = result.figures.iter().filter(|figure| figure.is_in_doubt());
-            let names = open.map(|figure| &figure.name).join(", ");
-            say(&format!("far from the model on {} of {REAL_RUNS} seeds: {names}", trials.len()));
         };
 
         let has_same_decisions = result.divergences.is_empty() && result.unplaced.is_empty();
@@ -321,9 +310,10 @@ impl Sides<'_> {
     }
 
     /// Runs the model with the replicas of the `ordinary` run. That run comes first, because it is
-    /// the one that the user sees without `--on`.
-    fn simulate(&self, ordinary: &RunOutcome) -> Simulated {
+    /// the one that the user sees without `--on`. Each run widens the `ranges`.
+    fn simulate(&self, ordinary: &RunOutcome, ranges: &mut Vec<ModelRange>) -> Simulated {
         let own = Measured::of(self.scenario, self.variant, ordinary);
+        ModelRange::widen(ranges, &own.report);
         let mut model = Simulated { seen: vec![own.seen], decisions: vec![own.decisions] };
 
         for number in 1..SEEDS as u32 {
@@ -331,6 +321,7 @@ impl Sides<'_> {
             let outcome =
                 imitate((self.scenario, self.variant), ordinary, seed, IDLE_STEP * number);
             let measured = Measured::of(self.scenario, self.variant, &outcome);
+            ModelRange::widen(ranges, &measured.report);
             model.seen.push(measured.seen);
             model.decisions.push(measured.decisions);
         }
@@ -340,7 +331,6 @@ impl Sides<'_> {
     fn figures(&self, trials: &[Trial]) -> Vec<Figure> {
         let mut figures =
             agreement::figures_of_trials(self.scenario, self.variant, trials, Tolerance::OF_SEEDS);
-        figures.retain(|figure| self.sees_retries || !figure.is_retry());
 
         // Kafka must also show each loss, skip and broken rule of the user's own seed.
         let own = &trials[0].simulated[0];
@@ -349,11 +339,6 @@ impl Sides<'_> {
         }
         figures
     }
-}
-
-/// Measures a run of the model as one on Kafka is measured.
-fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Seen {
-    Seen::of(&JudgedRun::on_kafka(scenario, variant, outcome, String::new()), outcome)
 }
 
 #[cfg(test)]
@@ -371,6 +356,12 @@ mod tests {
 
     /// Runs of the scenario `real` stand in for those on Kafka.
     fn decided(model: &Scenario, seed: u64, real: &Scenario) -> Comparison {
+        let first = compared(model, seed, real, 1);
+        let may_be_chance = first.agreement.differs() && !first.figures.iter().any(Figure::differs);
+        if may_be_chance { compared(model, seed, real, REAL_RUNS) } else { first }
+    }
+
+    fn compared(model: &Scenario, seed: u64, real: &Scenario, seeds: usize) -> Comparison {
         let play = |ordinary: &RunOutcome| {
             // Kafka draws other delays than any seed with which it is compared.
             let outcome = imitate((real, 0), ordinary, ordinary.seed + 1_000, Duration::ZERO);
@@ -380,9 +371,9 @@ mod tests {
             scenario: model,
             variant: 0,
             first: &run_one(model, 0, seed, RunOptions::default()),
-            sees_retries: true,
+            seeds,
         };
-        sides.decide(play, &|_| ()).expect("nothing is written")
+        sides.decide(play).expect("nothing is written")
     }
 
     #[test]
@@ -395,6 +386,31 @@ mod tests {
             details,
             "         model, 20 seeds  Kafka\n  acked  5                4  differs\n"
         );
+    }
+
+    /// The same run without its stories stands in for the one on Kafka.
+    #[test]
+    fn the_answer_has_the_range_of_the_model_and_its_explanation_only_if_they_agree() {
+        let with = |records: u32| {
+            scenario(&format!(
+                "acks = '1'\nrecords = {records}\nrate = 50\n[expect]\n'*' = {{ lost = 0 }}\n\
+                 [[fault]]\nat = '500ms'\ndo = 'power-loss'\ntarget = 'brokers'\nfor = '1s'"
+            ))
+        };
+        let model = with(10);
+        let outcome = run_one(&model, 0, 1, RunOptions::default());
+        let twin = JudgedRun::of(&model, 0, &outcome);
+
+        for (records, agrees) in [(10, true), (3, false)] {
+            let mut real = JudgedRun::figures(&model, 0, &outcome);
+            real.recording.model = decided(&model, 1, &with(records)).on_model(&twin);
+
+            let look = faultline_report::Look::plain(200);
+            let text = faultline_report::Answer::of(&[real], Language::English).text(look);
+            assert!(text.contains("expected 0; the model has 10"), "{text}");
+            assert_eq!(text.contains("Why, on the model"), agrees, "{text}");
+            assert_eq!(text.contains("The model differs in"), !agrees, "{text}");
+        }
     }
 
     #[test]
@@ -539,6 +555,7 @@ mod tests {
         let is_lost = |figure: &Figure| figure.name == Lost.name() && figure.differs();
         let given = decided(&lucky, seed, &safe);
         assert!(given.figures.iter().any(is_lost));
-        assert!(given.ranges().is_some_and(|ranges| ranges.contains("`lost` 0 to ")), "{given:?}");
+        let range = given.ranges.iter().find(|range| range.metric == Lost.name()).unwrap();
+        assert!(range.least == 0 && range.most > 0, "{range:?}");
     }
 }

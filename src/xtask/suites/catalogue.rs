@@ -391,18 +391,8 @@ const SERVER: &[Suite] = &[
 
 const KAFKA: &[Suite] = &[
     Suite {
-        name: "kafka-scenario",
-        about: "scenarios on Apache Kafka, with our client and with Kafka's",
-        needs: &["mvn"],
-        steps: &[
-            "$FAULTLINE run leader-power-loss --on kafka --out target/on-kafka",
-            "$FAULTLINE run tests/suites/kafka/java-client.toml --on kafka --java-client --out \
-             target/on-kafka",
-        ],
-    },
-    Suite {
         name: "kafka-findings",
-        about: "our findings show on Kafka's own code, and a seed repeats there",
+        about: "Kafka's own code agrees with the model and shows our findings, and a seed repeats",
         needs: &["mvn"],
         steps: &["PATH=$(dirname $FAULTLINE):$PATH FAULTLINE_LONG=$SAMPLE \
              cargo test --profile $PROFILE --quiet --test tools -- --ignored on_kafka::"],

@@ -160,7 +160,11 @@ impl ProducerBatch {
         // A vector that doubles would take up to twice `batch.size`.
         let needed = self.records.len() + bytes;
         if needed > self.records.capacity() {
-            let capacity = if needed <= self.bytes_max { (2 * needed).min(self.bytes_max) } else { 2 * needed };
+            let capacity = if needed <= self.bytes_max {
+                (2 * needed).min(self.bytes_max)
+            } else {
+                2 * needed
+            };
             self.records.reserve_exact(capacity - self.records.len());
         }
 

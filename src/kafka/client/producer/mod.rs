@@ -28,7 +28,8 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use crate::accumulator::{
-    BatchAttributes, Candidate, Placement, ProducerBatch, QueueChange, RecordAccumulator, batch_bytes_max,
+    BatchAttributes, Candidate, Placement, ProducerBatch, QueueChange, RecordAccumulator,
+    batch_bytes_max,
 };
 use crate::backoff::ExponentialBackoff;
 use crate::delivery::{Attempt, DeliveryReport, ProducerRecord, RecordId};

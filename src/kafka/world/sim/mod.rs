@@ -44,7 +44,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 pub use self::capture::{Captured, FrameWindow, Frames};
-pub use self::packed::StoredBytes;
 use self::digest::Digest;
 pub use self::disk::{
     Change, Chooser, DiskFault, DiskScope, FaultId, Numbers, PAGE_BYTES, Pending, SimDisk, SimFile,
@@ -58,6 +57,7 @@ pub use self::model::{
     MessageEffect, MessageRule, Ppm, SimConfig, TopicIds, TopicReader,
 };
 use self::net::{Incarnation, MachineId, Network, Stop};
+pub use self::packed::StoredBytes;
 #[cfg(madsim)]
 pub use self::programs::{Host, Life, Tap};
 use self::scheduler::{Clock, Task};

@@ -15,6 +15,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use faultline_explain::Harm;
+use faultline_scenario::playable;
 use faultline_scenario::{CommitStyle, Side, Variant};
 use faultline_statement::Mode;
 use faultline_timeline::Figure;
@@ -502,6 +503,11 @@ impl<'s> Search<'s, '_> {
             caveats.push("at-least-once");
         }
 
+        let changed = faultline_scenario::parse("changed", "", &attempt.edited.text);
+        let mut faults = attempt.trials.iter().flat_map(|trial| &trial.report.faults);
+        let is_playable_on_kafka = faults.all(|fault| fault.held_back.is_none())
+            && changed.is_ok_and(|it| playable::is_playable_on_kafka(&it.variants[0]));
+
         // A small copy has limits of its own, which the reader has never seen.
         let runs = match self.subject.copy {
             Some(_) => Vec::from_iter(&attempt.full_size),
@@ -520,6 +526,7 @@ impl<'s> Search<'s, '_> {
             latency_rise_ms: price::latency_rise_ms(self.lab, self.survey, &attempt.plan)?,
             needs_short_faults,
             caveats,
+            is_playable_on_kafka,
             scenario: attempt.edited.text.clone(),
             run,
         };

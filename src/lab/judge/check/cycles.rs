@@ -51,6 +51,9 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalie
         write_write_edges(facts, orders, &mut edges);
     }
     write_read_edges(facts, &mut edges);
+    if edges.iter().all(|edge| is_plain_read(facts, edge)) {
+        return;
+    }
 
     let stretches = backward_ranges(&edges);
     let mut windows: Vec<Vec<Edge>> = vec![Vec::new(); stretches.len()];
@@ -74,6 +77,18 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalie
             }
         }
     }
+}
+
+/// Whether the edge leads from an operation that only writes to one that ends after it began.
+///
+/// Such edges alone close no cycle. A path continues from a reader only to operations that begin
+/// after it has ended, so each further writer on the path begins later than the last. Under load,
+/// their ranges overlap into one window of the whole run, which this check spares.
+fn is_plain_read(facts: &Facts<'_>, edge: &Edge) -> bool {
+    let writer = facts.op(edge.from);
+    edge.link == Link::Wr
+        && facts.polls(writer).is_empty()
+        && writer.began() < facts.op(edge.to).position
 }
 
 fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies: &mut Anomalies) {

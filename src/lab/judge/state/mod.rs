@@ -94,6 +94,8 @@ pub struct ClusterState {
     pub is_real: bool,
     /// A foreign client commits automatically, and shows only the commits that succeed.
     pub has_unseen_commits: bool,
+    /// A foreign producer does not show its retries, or whether an expired batch was ever sent.
+    pub has_unseen_attempts: bool,
     pub(crate) workloads_began: Option<Time>,
     pub(crate) final_read: Option<EventId>,
     /// These two caches spare the events of every record the parsing of a name.

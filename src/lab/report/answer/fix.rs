@@ -13,6 +13,9 @@ use crate::{Check, Figure, Goal, Harm, JudgedRun, Language, Remedy, RemedyKind, 
 /// if no option can make it.
 pub(crate) const EDITED_FILE: &str = "fix.toml";
 
+/// The file of a report on which the experiments of a large scenario have run.
+pub(crate) const SMALL_COPY: &str = "small-copy.toml";
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(super) struct Fix {
     /// `Fix`, `Trade` or `Closest`, or `Tried` if no change has helped.
@@ -21,6 +24,8 @@ pub(super) struct Fix {
     pub options: Option<String>,
     /// The change in words, if no option can make it.
     pub words: Option<String>,
+    /// The label and the command that play the change on Apache Kafka.
+    pub on_kafka: Option<(String, String)>,
     /// The titles of the change, its worst value and its seeds.
     pub header: [String; 3],
     /// The best is first.
@@ -106,6 +111,7 @@ impl Fix {
             label: language.plain(label),
             options,
             words,
+            on_kafka: on_kafka(run).map(|command| (language.plain("confirm-on-kafka"), command)),
             header,
             rows: rows.collect(),
             unchanged: own.map(with_bar),
@@ -122,6 +128,30 @@ fn options_of(remedy: &Remedy) -> Option<String> {
         options += &format!(" --variant {}", quote(label));
     }
     Some(options.trim_start().to_owned())
+}
+
+/// The command that plays a Fix or a Trade on Kafka. A large load would take hours there, so the
+/// command plays its small copy.
+fn on_kafka(run: &JudgedRun) -> Option<String> {
+    let remedy = run.remedy.as_ref()?;
+    if remedy.kind == RemedyKind::Closest || !remedy.is_playable_on_kafka || run.file.is_empty() {
+        return None;
+    }
+
+    let saved = |name| Some(quote(&format!("{}/{name}", run.recording.folder.as_ref()?)));
+    let is_large = run.experiment.as_ref()?.small_copy.is_some();
+    let scenario = match &remedy.set {
+        Some(set) if is_large => saved(SMALL_COPY)? + &set_options(set),
+        Some(_) => changed_file(run, remedy)?,
+        None if is_large => return None,
+        None => saved(EDITED_FILE)?,
+    };
+    Some(format!("faultline run {scenario} --seed {} --on kafka", run.seed))
+}
+
+/// The arguments that read the file of a run with a change, if options can make that.
+fn changed_file(run: &JudgedRun, remedy: &Remedy) -> Option<String> {
+    Some(format!("{}{} {}", quote(&run.file), set_options(&run.overrides), options_of(remedy)?))
 }
 
 fn seeds_heading(goal: Goal, language: Language) -> String {
@@ -241,8 +271,7 @@ pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> 
 
 /// The command that runs a remedy at full size, if options can make its change.
 fn confirming(run: &JudgedRun, remedy: &Remedy) -> Option<String> {
-    let file = format!("{}{}", quote(&run.file), set_options(&run.overrides));
-    Some(format!("faultline run {file} {} --seed {}", options_of(remedy)?, run.seed))
+    Some(format!("faultline run {} --seed {}", changed_file(run, remedy)?, run.seed))
 }
 
 /// Says why the experiments have no result, or have not reached their end.

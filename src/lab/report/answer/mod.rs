@@ -24,11 +24,11 @@ use itertools::Itertools as _;
 use serde::Serialize;
 use serde_json::json;
 
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use self::fix::EDITED_FILE;
 use self::fix::Fix;
 pub use self::fix::remedy_text;
 pub(crate) use self::fix::row_sentence;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use self::fix::{EDITED_FILE, SMALL_COPY};
 pub use self::json::{AnswerJson, LineJson, answer};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use self::verdict::name_of;
@@ -126,10 +126,11 @@ impl Answer {
         let (status, tone) = status(all, run);
         let (results, shown) = Results::of(all, &run.label, language);
         let about = qualifiers(run, all, &results, language);
-        let why = why(run, &about, language);
+        let why = why(run, &about, language).or_else(|| why_on_model(run, &about, language));
         let timeline = timeline(run, if why.is_some() { &[] } else { &about }, language);
 
         let mut others = Vec::new();
+        others.extend(agreement(all, language).map(|text| ("model", text)));
         others.extend(fix::about_copy(run, language).map(|text| ("small-copy", text)));
         others.extend(fix::open_question(run, language).map(|text| ("open", text)));
         others.extend(general_advice(run, language).map(|text| ("advice", text)));
@@ -228,6 +229,9 @@ fn status(all: &[JudgedRun], run: &JudgedRun) -> (&'static str, Tone) {
 /// `orders, acks=1, seeds 1 to 10`. Several variants have their names in the table.
 fn subject(run: &JudgedRun, seeds: &[JudgedRun], all: &[JudgedRun], language: Language) -> String {
     let mut parts = vec![run.scenario.clone()];
+    parts.extend(
+        run.recording.on.as_ref().map(|on| language.say("on-software", json!({ "name": on }))),
+    );
     if seeds.len() == all.len() && run.label != "-" {
         parts.push(spaced(&run.label));
     }
@@ -356,6 +360,45 @@ fn why(run: &JudgedRun, qualifiers: &[String], language: Language) -> Option<Why
         return Some(Why { title, text });
     }
 
+    // The story of a user's program follows the answer, in place of a timeline.
+    let story = run.first_story()?;
+    let lines = if run.program_story().is_some() { &[] } else { &story.timeline.lines[..] };
+    mechanism(run, title, lines, language)
+}
+
+/// Explanations need events that Kafka does not show. The model's explanation stands in if the two
+/// sides agree, and their answers are about the same harm.
+fn why_on_model(run: &JudgedRun, qualifiers: &[String], language: Language) -> Option<Why> {
+    let twin = run.recording.model.as_ref()?.twin.as_deref()?;
+    let harm_of = |run: &JudgedRun| run.harms.first().map(|total| total.kind);
+    if !is_explained(run) || !is_explained(twin) || harm_of(run) != harm_of(twin) {
+        return None;
+    }
+
+    let title = qualified(language.plain("why-on-model"), qualifiers, language);
+    let why = mechanism(twin, title, &[], language)?;
+    let text = language.paragraph([why.text, language.plain("numbers-of-model")]);
+    Some(Why { text, ..why })
+}
+
+/// Says whether the model agrees with the runs on Kafka, and where their decisions first diverge.
+fn agreement(all: &[JudgedRun], language: Language) -> Option<String> {
+    let mut sentences = Vec::new();
+    for runs in all.chunk_by(|one, other| one.label == other.label) {
+        let mut sentence = runs[0].recording.model.as_ref()?.agreement.get(language).to_owned();
+        if runs.len() < all.len() {
+            sentence = variant_name(&runs[0], all) + &language.plain("colon") + &sentence;
+        }
+        sentences.push(sentence);
+
+        let divergence = runs.iter().find_map(|run| run.recording.divergence.as_ref());
+        sentences.extend(divergence.map(|first| first.text(language)));
+    }
+    Some(language.paragraph(sentences))
+}
+
+/// The failure mode of a run's first story. It leaves out what these `lines` of a timeline say.
+fn mechanism(run: &JudgedRun, title: String, lines: &[Line], language: Language) -> Option<Why> {
     let story = run.first_story()?;
     let mode = story.mode?;
     let name = match run.first_occurrence() {
@@ -363,8 +406,6 @@ fn why(run: &JudgedRun, qualifiers: &[String], language: Language) -> Option<Why
         _ => mode_text(mode.name(), mode, language),
     };
 
-    // The story of a user's program follows the answer, in place of a timeline.
-    let lines = if run.program_story().is_some() { &[] } else { &story.timeline.lines[..] };
     let mut sentences = Vec::from_iter(Worded::new(story, language).mechanism_beside(lines));
     if let Some(WaitShare { part_ms, whole_ms }) = story.share
         && part_ms * 10 < whole_ms * 8

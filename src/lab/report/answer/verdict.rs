@@ -194,7 +194,35 @@ fn harm_row(runs: &[JudgedRun], harm: Harm, language: Language) -> Row {
 
     let name = name_of(harm).to_owned();
     let text = language.say("row-value", json!({ "name": name, "value": value }));
-    Row { mark: "", tone: Tone::Harm, name, value, remark, text }
+    let row = Row { mark: "", tone: Tone::Harm, name, value, remark, text };
+    row.with_model(worst, name_of(harm), None, language)
+}
+
+impl Row {
+    /// Adds the model's range of a metric, if the run is one on Kafka.
+    fn with_model(
+        mut self,
+        run: &JudgedRun,
+        name: &str,
+        topic: Option<&str>,
+        language: Language,
+    ) -> Row {
+        let model = run.recording.model.as_ref();
+        let Some(range) = model.and_then(|model| model.range(name, topic)) else { return self };
+
+        let is_time = name.parse().is_ok_and(Figure::is_time);
+        let [least, most] = [range.start(), range.end()].map(|it| in_unit(is_time, *it, language));
+        let fields = json!({ "low": least, "high": most, "is_constant": least == most });
+        let on_model = language.say("row-model", fields);
+
+        let semicolon = language.plain("semicolon");
+        if !self.remark.is_empty() {
+            self.remark += &semicolon;
+        }
+        self.remark += &on_model;
+        self.text += &(semicolon + &on_model);
+        self
+    }
 }
 
 /// What is left to say about runs without any expectation or harm.
@@ -207,14 +235,8 @@ fn plain_rows(runs: &[JudgedRun], language: Language) -> Vec<Row> {
             let name = figure.name().to_owned();
             let value = cell(runs, figure, language);
             let text = language.say("row-value", json!({ "name": name, "value": value }));
-            rows.push(Row {
-                mark: "",
-                tone: Tone::Plain,
-                name,
-                value,
-                remark: String::new(),
-                text,
-            });
+            let row = Row { mark: "", tone: Tone::Plain, name, value, remark: String::new(), text };
+            rows.push(row.with_model(&runs[0], figure.name(), None, language));
         }
     }
     rows
@@ -260,7 +282,13 @@ fn tallies(runs: &[JudgedRun]) -> Vec<Tally<'_>> {
 fn expectation_rows(runs: &[JudgedRun], columns: &[Figure], language: Language) -> Vec<Row> {
     let mut tallies = tallies(runs);
     tallies.sort_by_key(|tally| (!tally.worst.has_failed(), tally.worst.is_checked()));
-    let mut rows = Vec::from_iter(tallies.iter().map(|tally| tally.row(columns, language)));
+
+    let mut rows = Vec::new();
+    for tally in &tallies {
+        let ExpectationReport { metric, topic, .. } = tally.worst;
+        let row = tally.row(columns, language);
+        rows.push(row.with_model(tally.run, metric, topic.as_deref(), language));
+    }
 
     for name in IndexSet::<&String>::from_iter(&runs[0].conclusion.not_observed) {
         let remark = language.plain("row-not-observed");

@@ -849,6 +849,23 @@ mirror = {$act ->
     }.
 
 # The first decision in which Kafka and the model differ.
+confirm-on-kafka = Confirm it on Apache Kafka:
+on-software = on {$name}
+model = Model
+why-on-model = Why, on the model
+numbers-of-model = Kafka does not show the events that would explain its own run.
+row-model = the model has {$is_constant ->
+    [true] {$low}
+   *[other] {$low} to {$high}
+    }
+agreement = {$result ->
+    [agrees] The model agrees on {$seeds} seeds, with the same decisions.
+    [same-outcome] The model has the same outcome on {$seeds} seeds, with other decisions.
+   *[differs] The model differs in {$text}, on {$seeds} seeds.{$is_certain ->
+        [true] {""}
+       *[other] {" "}That may be chance, which --seeds {$amount} would show.
+        }
+    }
 divergence = The decisions of seed {$seed} first diverge in {$name}. Kafka {$on_kafka}.
     The model {$on_model}.
 divergence-next = had {$text} from {$at_ms} on

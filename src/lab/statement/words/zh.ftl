@@ -770,6 +770,23 @@ mirror = {$at}{$act ->
     }。
 
 # The first decision in which Kafka and the model differ.
+confirm-on-kafka = 在 Apache Kafka 上确认：
+on-software = 运行于 {$name}
+model = 模型
+why-on-model = 模型中的原因
+numbers-of-model = Kafka 不会给出解释这次运行所需的事件。
+row-model = 模型为 {$is_constant ->
+    [true] {$low}
+   *[other] {$low} 到 {$high}
+    }
+agreement = {$result ->
+    [agrees] 模型的 {$seeds} 个种子与 Kafka 一致，决策也相同。
+    [same-outcome] 模型的 {$seeds} 个种子与 Kafka 结果相同，但决策不同。
+   *[differs] 模型的 {$seeds} 个种子在 {$text} 上与 Kafka 不同。{$is_certain ->
+        [true] {""}
+       *[other] 这可能是偶然，用 `--seeds {$amount}` 可以判断。
+        }
+    }
 divergence = 种子 {$seed} 的决策最先在 {$name} 上出现分歧。Kafka {$on_kafka}。模型{$on_model}。
 divergence-next = 从 {$at_ms}起变为：{$text}
 divergence-kept = 直到结束仍是：{$text}

@@ -99,7 +99,7 @@ impl<'a> Traffic<'a> {
         let mut requests =
             self.frames.iter().filter(|frame| frame.is_request && self.is_program(&frame.from));
         requests.any(|frame| {
-            let header = (FRAME_READER.request)(frame.bytes.front());
+            let header = (FRAME_READER.request)(&frame.bytes.to_bytes());
             let is_produce = header.is_some_and(|(key, _)| key == ApiKey::Produce as i16);
             is_produce && frame.arrived.is_some_and(|at| is_cut_off(&frame.to, at, holds))
         })

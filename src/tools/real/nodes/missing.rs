@@ -3,17 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use faultline_config::BrokerConfig;
 use faultline_protocol::defect::Defect;
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::disk::DiskAction;
-use faultline_scenario::{
-    Action, AdminAction, Fault, ProcessAction, Scenario, SeekTo, Target, Variant, Workload,
-};
-use faultline_world::sim::{Survival, Survivors};
+use faultline_scenario::playable::{missing_for, missing_in_cluster};
+use faultline_scenario::{Scenario, SeekTo, Variant, Workload};
 
 use super::Software;
-use super::page_cache::is_playable;
 
 /// Finds a feature of the variant that Kafka cannot play. Returns the end of the sentence "needs
 /// …", or `None` if the variant can run.
@@ -64,65 +59,6 @@ fn missing_in_java_client(variant: &Variant) -> Option<String> {
     let other =
         variant.workloads.iter().filter_map(Workload::client).find(|client| !client.is_java())?;
     Some(format!("`client = \"{}\"`: another library than the Java client", other.name))
-}
-
-pub(super) fn missing_for(fault: &Fault) -> Option<String> {
-    let action = &fault.action;
-    let hits_only_brokers = matches!(
-        fault.target,
-        Some(Target::Broker(_) | Target::Brokers | Target::Leader(_) | Target::Follower(..))
-    );
-    let is_whole = |survival| matches!(survival, Survival::Nothing | Survival::Everything);
-
-    match action {
-        Action::Disk { what: DiskAction::Fault(fault), on: _ } if is_playable(fault) => None,
-        Action::Disk { what: DiskAction::Replace, on }
-            if hits_only_brokers && on.log_dir.is_none() =>
-        {
-            None
-        }
-        Action::Disk { what: _, on: _ } => {
-            Some(format!("a simulated disk for `{}`", action.name()))
-        }
-        Action::Process(ProcessAction::ChangeAddress) => {
-            Some(format!("`{}`: a name that can point to another address", action.name()))
-        }
-        Action::Process(ProcessAction::RollingRestart(_)) => {
-            Some(format!("`{}`: servers that say when they have recovered", action.name()))
-        }
-        Action::Process(ProcessAction::PowerLoss(Survivors { pages, entries })) => {
-            if is_whole(*pages) && is_whole(*entries) {
-                return None;
-            }
-            Some("`power-loss` after which a part of the pages survives".to_owned())
-        }
-        Action::Admin(
-            AdminAction::AddController(_)
-            | AdminAction::RemoveController(_)
-            | AdminAction::MoveReplica { .. },
-        ) => Some(format!("`{}`: the voters and paths of the model", action.name())),
-        Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => None,
-    }
-}
-
-pub(super) fn missing_in_cluster(variant: &Variant) -> Option<String> {
-    let config = &variant.cluster.config;
-    let need = if let Some(program) = variant.workloads.iter().find_map(Workload::rust_program) {
-        return Some(format!("the program `{program}`, which only a test in Rust can run"));
-    } else if variant.mirror.is_some() {
-        "`[mirror]`: a second cluster, which only the model has"
-    } else if variant.cluster.is_combined {
-        "`combined = true`: a broker and a controller in one JVM"
-    } else if variant.cluster.disk_bytes.is_some() {
-        "a simulated disk for `disk-bytes`"
-    } else if config.kraft_version > 0 {
-        "`kraft.version` 1: controllers that are formatted with their voters"
-    } else if config.producer_id_block_size != BrokerConfig::default().producer_id_block_size {
-        "`producer.id.block.size`, which is a constant in Kafka"
-    } else {
-        return None;
-    };
-    Some(need.to_owned())
 }
 
 /// Checks whether the variant's defects are those of the installed release. A release of Kafka has

@@ -262,6 +262,8 @@ impl Nodes {
         recorder: Recorder,
         left: Arc<Mutex<Left>>,
     ) -> io::Result<Cluster> {
+        recorder.state().cluster.has_unseen_attempts = software.has_java_client;
+
         let directory = kafka::directory_in_memory()?;
         let configs = Configs::new(variant);
         let servers = Server::all(variant, directory.path(), &mut sim.rng("writeback"));

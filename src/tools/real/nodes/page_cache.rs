@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use faultline_scenario::playable::is_playable;
 use faultline_world::sim::{DiskFault, DiskScope, FaultId, Survival, Survivors};
 use faultline_world::writeback::{DirtyFile, Flusher};
 use faultline_world::{Rng, Time};
@@ -43,11 +44,6 @@ pub struct Flush {
     pub fails: bool,
     /// The file that becomes durable. A flush that lies or fails has none.
     inode: Option<u64>,
-}
-
-/// Whether a fault can be played on real files.
-pub fn is_playable(fault: &DiskFault) -> bool {
-    matches!(fault, DiskFault::SyncSlow(_) | DiskFault::SyncFail | DiskFault::SyncLie)
 }
 
 impl File {

@@ -17,6 +17,7 @@ use faultline_report::JudgedRun;
 use faultline_runner::pool::lock;
 use faultline_runner::run::{RunOptions, StartServers, records_of, run_one};
 use faultline_scenario::Scenario;
+use faultline_scenario::playable::{missing_for, missing_in_cluster};
 use faultline_testkit::{sample, sweep};
 use faultline_trace::machine_of;
 use faultline_trace::outcome::End;
@@ -24,7 +25,6 @@ use itertools::Itertools as _;
 
 use self::audit::Audit;
 use super::kafka::directory_in_memory;
-use super::missing::{missing_for, missing_in_cluster};
 
 /// The seeds use these profiles in turn. Kafka cannot play a mirror.
 const PROFILES: [Profile; 6] = [

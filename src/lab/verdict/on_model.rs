@@ -1,0 +1,65 @@
+//! What the model does with a variant that was played on Kafka. It decides no verdict.
+
+use std::ops::RangeInclusive;
+
+use faultline_account::View;
+use faultline_statement::words::Text;
+use serde::Serialize;
+use strum::IntoEnumIterator as _;
+
+use crate::{Figure, JudgedRun};
+
+/// The runs of the model with which a real run is compared.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct OnModel {
+    /// Whether the two sides agree, in one sentence.
+    pub agreement: Text,
+    pub ranges: Vec<ModelRange>,
+    /// The model's run with the same seed, if the two sides agree.
+    #[serde(skip)]
+    pub twin: Option<Box<JudgedRun>>,
+}
+
+/// The values of one metric on all seeds of the model. They are counts, or milliseconds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ModelRange {
+    pub metric: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    pub least: u64,
+    pub most: u64,
+}
+
+impl ModelRange {
+    /// Widens `ranges` to the figures and the expected metrics of a further run.
+    pub fn widen(ranges: &mut Vec<ModelRange>, run: &JudgedRun) {
+        let mut add = |metric, topic: Option<String>, value| match ranges
+            .iter_mut()
+            .find(|it| it.metric == metric && it.topic == topic)
+        {
+            Some(range) => {
+                range.least = range.least.min(value);
+                range.most = range.most.max(value);
+            }
+            None => ranges.push(ModelRange { metric, topic, least: value, most: value }),
+        };
+
+        for figure in Figure::iter() {
+            if let Some(value) = run.figures.figure_in(View::SOURCE, figure) {
+                add(figure.name(), None, value);
+            }
+        }
+        for expected in run.conclusion.expectations.iter().filter(|it| it.is_checked()) {
+            add(expected.metric, expected.topic.clone(), expected.actual);
+        }
+    }
+}
+
+impl OnModel {
+    /// `None` if no seed has measured the metric.
+    pub fn range(&self, metric: &str, topic: Option<&str>) -> Option<RangeInclusive<u64>> {
+        let mut all = self.ranges.iter();
+        let range = all.find(|it| it.metric == metric && it.topic.as_deref() == topic)?;
+        Some(range.least..=range.most)
+    }
+}
