@@ -60,8 +60,8 @@ const EXIT_CODES: &str = "\
 Exit codes:
   0  every expectation is met, and nothing is a bug
   1  an expectation failed or was not checked, a fault did not happen, or a bug or known defect
-     of Kafka showed up unexpectedly. With `run --on`, only the run on Kafka counts.
-     What Kafka cannot show is checked only on the model
+     of Kafka showed up unexpectedly. With `run --on`, only the run on Kafka counts,
+     and an expectation that Kafka cannot show is marked with ? and left out
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";
 
@@ -152,7 +152,7 @@ report.json of all runs, one directory above. With --seeds, the page shows one r
 variant: the first that failed, or the first that lost something. `faultline replay` repeats and
 explains the runs of a report.
 
-The verdict, Why and what happened come first. Experiments then add Needs and Fix below, with
+The verdict, Why and what happened come first. Experiments then add the Fix below, with
 the same result for any --jobs. Ctrl-C ends the work within a second, and reports what is known.
 SIGTERM ends the program at once.
 

@@ -18,7 +18,7 @@ const REPLICA_BYTES: f64 = 20e3;
 const RECORD_BYTES: f64 = 650.0;
 /// The further cost of a record if the scenario has consumers.
 const READ_BYTES: f64 = 700.0;
-/// A simulated disk does not store the padding of a value, so this is about all that one copy takes.
+/// A simulated disk does not store the padding of a value, so one copy takes only this much.
 const COPY_BYTES: f64 = 40.0;
 /// The events and the frames of a record, until a run has too many to keep them.
 const EARLY_RECORD_BYTES: f64 = 2_500.0;

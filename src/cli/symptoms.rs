@@ -62,8 +62,8 @@ pub fn list(look: Look) -> String {
             faultline help a consumer skips records\n"
 }
 
-/// The symptom that is closest to a query, with its best matching modes first. If the match is weak,
-/// the text lists all symptoms. It is `None` if no word matches.
+/// The symptom that is closest to a query, with its best matching modes first. If the match is
+/// weak, the text lists all symptoms. It is `None` if no word matches.
 pub fn closest(query: &str, look: Look) -> Option<String> {
     let named = SIGNS.iter().filter(|sign| sign.symptom.eq_ignore_ascii_case(query));
     let mut ranked = named.collect_vec();

@@ -226,3 +226,27 @@ fn a_weak_match_lists_the_symptoms_and_picks_none() {
         assert!(text.contains("A group lags or keeps rebalancing"), "{text}");
     }
 }
+
+/// Each kind of goal has once given a command whose exit code said nothing, or the opposite.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_file_that_confirms_a_fix_passes_by_that_fix() {
+    let small = SCENARIO.replace("brokers = 1", "brokers = 3").replace("factor = 1", "factor = 3");
+    let small = small.replace("broker(1)", "brokers");
+    let with_axis = small.replace("acks = \"1\"\n", "") + "[matrix]\nacks = ['1']\n";
+    for scenario in [
+        small.clone(),
+        format!("{small}[expect]\n'*' = {{ lost = 0 }}"),
+        format!("{small}[expect]\n'*' = {{ lost = '> 0' }}"),
+        format!("{with_axis}[expect]\n'acks=1' = {{ lost = 0 }}"),
+        include_str!("../fixtures/answers/large-poll-eviction.toml").to_owned(),
+    ] {
+        let here = directory_with(&scenario);
+        let output = shell("faultline run mine.toml", &here);
+        let text = String::from_utf8_lossy(&output.stdout);
+        let command = text.lines().find_map(|line| line.strip_suffix(" --on kafka"));
+
+        let confirmed = printed(&format!("{} --no-experiments", command.expect(&text)), &here);
+        assert!(confirmed.starts_with("PASS") && confirmed.contains('✓'), "{confirmed}");
+    }
+}

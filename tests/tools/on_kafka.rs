@@ -50,10 +50,15 @@ fn has_same_outcome(real: &Value) -> bool {
 }
 
 /// Whether Kafka has kept the claim of each variant on some seed, and the model's figures agree.
+/// The other seeds may only miss an expectation. `scenarios::` checks the claims on the model.
 fn has_claimed_outcome(runs: &[Value]) -> bool {
     let mut variants = runs.chunk_by(|one, other| one["variant"] == other["variant"]);
+    let is_sound = |run: &Value| {
+        let has_bug = run["findings"].as_array().unwrap().iter().any(|it| it["class"] == "bug");
+        !has_bug && (run["verdict"] == "as-expected" || run["verdict"] == "unexpected")
+    };
     !runs.is_empty()
-        && runs.iter().all(has_same_outcome)
+        && runs.iter().all(|run| has_same_outcome(run) && is_sound(run))
         && variants.all(|seeds| seeds.iter().any(|run| run["verdict"] == "as-expected"))
 }
 

@@ -285,6 +285,7 @@ fn write_report(
                 sweep: None,
             };
             investigate(&scenario, variant, &text, &mut report, resources);
+            report.recording.folder = Some(folder.path().display().to_string());
         }
         kept.push((variant, Kept::of(&report, &outcome, Keep::default())?));
         reports.push(report);

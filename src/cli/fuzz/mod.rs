@@ -50,7 +50,7 @@ pub const FOUND: &str = "reports/found";
 /// even if it is a known one. Its episode is replayed alone, unless --no-shrink is given.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("real").arg("on")
-    .conflicts_with_all(["scenario", "defects", "failures", "explain_all"]))]
+    .conflicts_with_all(["scenario", "set", "defects", "failures", "explain_all"]))]
 #[command(after_help = format!("\
 Examples:
   faultline fuzz --time 10m                          every core, for ten minutes

@@ -188,11 +188,12 @@ impl Durability<'_> {
             }
         }
 
+        let is_yours = choice.situation == Situation::Yours;
         json!({
             "setting": words.listed("brief-settings", SETTINGS[setting].name),
             "tag": words.say("card-tag", fields.clone()),
             "result": words.listed("card-choice", choice.situation.name()),
-            "situation": if choice.situation == Situation::Yours { Some(advice.survives) } else { None },
+            "situation": if is_yours { Some(advice.survives) } else { None },
             "remains": advice.remains,
             "price": self.median_latency(setting, words),
             "properties": words.say("card-properties", fields).split('|').map(str::trim).join("\n"),

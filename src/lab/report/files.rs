@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::html::{Pictures, View, html, tab_of, told};
 use super::index::{self, Row};
-use crate::answer::{EDITED_FILE, SMALL_COPY};
+use crate::answer::{CONFIRMATION, EDITED_FILE, answering};
 use crate::chart::{self, Incident, Layout, Marker, Picture};
 use crate::diagram::{Diagram, capture, diagram};
 use crate::folder::OutputFolder;
@@ -31,6 +31,9 @@ pub const LISTED: Neighbours = Neighbours { home: Some("../index.html"), picture
 const CHARTS: [&str; 2] = ["incident.svg", "variants.svg"];
 /// The files of the sequence diagram, if the report has one.
 const DIAGRAMS: [&str; 3] = ["sequence.svg", "sequence.mmd", "sequence.zh.svg"];
+
+/// The scenario on which the experiments of a large one have run.
+const SMALL_COPY: &str = "small-copy.toml";
 
 /// A page shows the incident in so many variants, and in the one that its answer is about.
 const VIEWS_MAX: usize = 6;
@@ -117,7 +120,7 @@ pub fn check(folder: &OutputFolder, keep: Keep) -> io::Result<()> {
 
 /// The files that some reports have, and others lack.
 fn optional_files() -> impl Iterator<Item = &'static str> {
-    CHARTS.into_iter().chain(DIAGRAMS).chain([EDITED_FILE, SMALL_COPY])
+    CHARTS.into_iter().chain(DIAGRAMS).chain([EDITED_FILE, SMALL_COPY, CONFIRMATION])
 }
 
 /// Writes the files of one scenario, and notes their names in `runs`. `kept` has the runs that are
@@ -157,6 +160,11 @@ pub fn write(
         let is_leading = run.label == leading.label;
         let suffix = if is_leading { String::new() } else { format!("-{}", file_label(run)) };
         save_scenarios(folder, run, &suffix)?;
+    }
+    if let Some(text) =
+        answering(runs.iter()).remedy.as_ref().and_then(|it| it.confirmation.as_ref())
+    {
+        folder.write(CONFIRMATION, text)?;
     }
 
     let mut pictures =

@@ -76,9 +76,9 @@ pub struct Remedy {
     /// client's own note.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "in_english")]
     pub caveats: Vec<&'static str>,
-    /// Apache Kafka can play the changed file.
+    /// The text of a scenario that confirms the change on Apache Kafka, if that can be done.
     #[serde(skip)]
-    pub is_playable_on_kafka: bool,
+    pub confirmation: Option<String>,
     /// The text of the changed file, with only the variant of the run.
     #[serde(skip)]
     pub scenario: String,

@@ -27,9 +27,6 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
     if args.profile == ProfileArg::Share && args.real.java_client {
         bail!("--profile share cannot be used with --java-client, which plays no share consumer");
     }
-    if !args.choice.set.is_empty() {
-        bail!("--set needs a scenario, and `fuzz --on` draws its own: use `run FILE --on kafka`");
-    }
     if args.profile == ProfileArg::Mirror {
         bail!("--profile mirror cannot be used with --on, which starts only one cluster");
     }

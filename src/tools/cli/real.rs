@@ -16,10 +16,11 @@ use faultline_judge::is_seen_on_kafka;
 use faultline_real::comparison::{Bench, Comparison, Summary};
 use faultline_real::nodes::{Software, missing};
 use faultline_report::folder::OutputFolder;
-use faultline_report::{Detail, JudgedRun, Language, Report, human, interest, junit, wrap};
+use faultline_report::{Detail, JudgedRun, Language, Report, human, interest, junit_report, wrap};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{SavedScenario, Scenario};
 use faultline_trace::seconds;
+use quick_junit::{TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -108,15 +109,10 @@ pub fn run(args: &RunArgs) -> anyhow::Result<Exit> {
     let real = Vec::from_iter(done.iter().flat_map(|compared| compared.real.clone()));
 
     print(&match args.format {
-        RunFormat::Json => json(&done)?,
-        RunFormat::Junit => junit(&real)?,
+        RunFormat::Json => json(&done, &real)?,
+        RunFormat::Junit => junit(&done, &real)?,
         RunFormat::Human => answer(args, &done, &real, &software.name()),
     })?;
-    if args.format == RunFormat::Junit {
-        for compared in done.iter().filter(|compared| compared.real.is_empty()) {
-            inform(&format!("note: {} {}", compared.title(), compared.comparison.agreement));
-        }
-    }
 
     let Some(page) = page(&done) else { return Ok(Exit::Usage) };
     announce_report(&page, args.open);
@@ -203,10 +199,11 @@ fn answer(args: &RunArgs, done: &[Compared<'_>], real: &[JudgedRun], software: &
     text
 }
 
-/// Each run of the model has Kafka's run of the same seed under `real`.
-fn json(done: &[Compared<'_>]) -> anyhow::Result<String> {
+/// Each run of the model has Kafka's run of the same seed under `real`. The summary counts Kafka's.
+fn json(done: &[Compared<'_>], real: &[JudgedRun]) -> anyhow::Result<String> {
     let model = Vec::from_iter(done.iter().flat_map(|compared| compared.model.clone()));
     let mut json = serde_json::to_value(Report::of(&model))?;
+    json["summary"] = serde_json::to_value(Report::of(real))?["summary"].take();
     json["comparisons"] = serde_json::to_value(done)?;
 
     let mut index = 0;
@@ -222,4 +219,18 @@ fn json(done: &[Compared<'_>]) -> anyhow::Result<String> {
         json["summary"][key] = count.clone();
     }
     Ok(to_json(&json)?)
+}
+
+/// The usual report on the `real` runs, and a skipped case for each variant that was not played.
+fn junit(done: &[Compared<'_>], real: &[JudgedRun]) -> anyhow::Result<String> {
+    let mut report = junit_report(real);
+    for compared in done.iter().filter(|compared| compared.real.is_empty()) {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(compared.comparison.agreement.to_string());
+
+        let mut suite = TestSuite::new(compared.scenario);
+        suite.add_test_case(TestCase::new(compared.variant.as_str(), status));
+        report.add_test_suite(suite);
+    }
+    Ok(report.to_string()?)
 }

@@ -1,4 +1,4 @@
-//! Counts the instructions and the peak memory of a few small commands, and fails if they have risen.
+//! Counts the instructions and the peak memory of a few small commands, and fails if they rise.
 //!
 //! Unlike time, both hardly depend on the machine. They include reading the file and writing the
 //! report. Valgrind counts the instructions, because virtual machines have no such counter.

@@ -8,6 +8,7 @@
 //!
 //! `guards` rejects a change that only seems to help, and `price` measures what it costs.
 
+mod confirmation;
 mod guards;
 mod price;
 
@@ -15,9 +16,9 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use faultline_explain::Harm;
-use faultline_scenario::playable;
 use faultline_scenario::{CommitStyle, Side, Variant};
 use faultline_statement::Mode;
+use faultline_statement::words::Language;
 use faultline_timeline::Figure;
 use faultline_verdict::{
     Causes, Factor, FullSizeRun, Goal, JudgedRun, Occurrence, Remedy, RemedyKind, TriedChange,
@@ -503,10 +504,13 @@ impl<'s> Search<'s, '_> {
             caveats.push("at-least-once");
         }
 
-        let changed = faultline_scenario::parse("changed", "", &attempt.edited.text);
         let mut faults = attempt.trials.iter().flat_map(|trial| &trial.report.faults);
-        let is_playable_on_kafka = faults.all(|fault| fault.held_back.is_none())
-            && changed.is_ok_and(|it| playable::is_playable_on_kafka(&it.variants[0]));
+        let mut confirmation = None;
+        if kind != RemedyKind::Closest && faults.all(|fault| fault.held_back.is_none()) {
+            let change = attempt.edited.name.get(Language::English);
+            let seed = self.subject.report.seed;
+            confirmation = confirmation::of(&attempt.plan.scenario, self.goal, change, seed);
+        }
 
         // A small copy has limits of its own, which the reader has never seen.
         let runs = match self.subject.copy {
@@ -526,7 +530,7 @@ impl<'s> Search<'s, '_> {
             latency_rise_ms: price::latency_rise_ms(self.lab, self.survey, &attempt.plan)?,
             needs_short_faults,
             caveats,
-            is_playable_on_kafka,
+            confirmation,
             scenario: attempt.edited.text.clone(),
             run,
         };

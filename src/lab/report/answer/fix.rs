@@ -13,8 +13,8 @@ use crate::{Check, Figure, Goal, Harm, JudgedRun, Language, Remedy, RemedyKind, 
 /// if no option can make it.
 pub(crate) const EDITED_FILE: &str = "fix.toml";
 
-/// The file of a report on which the experiments of a large scenario have run.
-pub(crate) const SMALL_COPY: &str = "small-copy.toml";
+/// The file of a report that confirms the change on Apache Kafka.
+pub(crate) const CONFIRMATION: &str = "confirm.toml";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(super) struct Fix {
@@ -24,8 +24,7 @@ pub(super) struct Fix {
     pub options: Option<String>,
     /// The change in words, if no option can make it.
     pub words: Option<String>,
-    /// The label and the command that play the change on Apache Kafka.
-    pub on_kafka: Option<(String, String)>,
+    pub on_kafka: Option<OnKafka>,
     /// The titles of the change, its worst value and its seeds.
     pub header: [String; 3],
     /// The best is first.
@@ -36,6 +35,16 @@ pub(super) struct Fix {
     pub limit: Option<(String, u64)>,
     /// What limits the result, and its price. Each is a paragraph.
     pub notes: Vec<String>,
+}
+
+/// How to play the change on Apache Kafka.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub(super) struct OnKafka {
+    pub label: String,
+    /// A page may be shared, so it names only the file beside it.
+    pub file: &'static str,
+    /// `None` if the command has saved no report.
+    pub command: Option<String>,
 }
 
 /// One change that was tried.
@@ -111,7 +120,7 @@ impl Fix {
             label: language.plain(label),
             options,
             words,
-            on_kafka: on_kafka(run).map(|command| (language.plain("confirm-on-kafka"), command)),
+            on_kafka: on_kafka(run, language),
             header,
             rows: rows.collect(),
             unchanged: own.map(with_bar),
@@ -130,28 +139,13 @@ fn options_of(remedy: &Remedy) -> Option<String> {
     Some(options.trim_start().to_owned())
 }
 
-/// The command that plays a Fix or a Trade on Kafka. A large load would take hours there, so the
-/// command plays its small copy.
-fn on_kafka(run: &JudgedRun) -> Option<String> {
-    let remedy = run.remedy.as_ref()?;
-    if remedy.kind == RemedyKind::Closest || !remedy.is_playable_on_kafka || run.file.is_empty() {
-        return None;
-    }
+fn on_kafka(run: &JudgedRun, language: Language) -> Option<OnKafka> {
+    run.remedy.as_ref()?.confirmation.as_ref()?;
 
-    let saved = |name| Some(quote(&format!("{}/{name}", run.recording.folder.as_ref()?)));
-    let is_large = run.experiment.as_ref()?.small_copy.is_some();
-    let scenario = match &remedy.set {
-        Some(set) if is_large => saved(SMALL_COPY)? + &set_options(set),
-        Some(_) => changed_file(run, remedy)?,
-        None if is_large => return None,
-        None => saved(EDITED_FILE)?,
-    };
-    Some(format!("faultline run {scenario} --seed {} --on kafka", run.seed))
-}
-
-/// The arguments that read the file of a run with a change, if options can make that.
-fn changed_file(run: &JudgedRun, remedy: &Remedy) -> Option<String> {
-    Some(format!("{}{} {}", quote(&run.file), set_options(&run.overrides), options_of(remedy)?))
+    let command = run.recording.folder.as_ref().map(|folder| {
+        format!("faultline run {} --on kafka", quote(&format!("{folder}/{CONFIRMATION}")))
+    });
+    Some(OnKafka { label: language.plain("confirm-on-kafka"), file: CONFIRMATION, command })
 }
 
 fn seeds_heading(goal: Goal, language: Language) -> String {
@@ -271,7 +265,8 @@ pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> 
 
 /// The command that runs a remedy at full size, if options can make its change.
 fn confirming(run: &JudgedRun, remedy: &Remedy) -> Option<String> {
-    Some(format!("faultline run {} --seed {}", changed_file(run, remedy)?, run.seed))
+    let file = format!("{}{}", quote(&run.file), set_options(&run.overrides));
+    Some(format!("faultline run {file} {} --seed {}", options_of(remedy)?, run.seed))
 }
 
 /// Says why the experiments have no result, or have not reached their end.

@@ -28,7 +28,7 @@ use self::fix::Fix;
 pub use self::fix::remedy_text;
 pub(crate) use self::fix::row_sentence;
 #[cfg(not(target_family = "wasm"))]
-pub(crate) use self::fix::{EDITED_FILE, SMALL_COPY};
+pub(crate) use self::fix::{CONFIRMATION, EDITED_FILE};
 pub use self::json::{AnswerJson, LineJson, answer};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use self::verdict::name_of;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use unicode_width::UnicodeWidthStr as _;
 
-use super::fix::Fix;
+use super::fix::{Fix, OnKafka};
 use super::verdict::{Row, Variant};
 use super::{Answer, Event, Results, Timeline, Tone};
 use crate::look::wrap_at;
@@ -322,7 +322,7 @@ fn write_fix(text: &mut String, fix: &Fix, look: Look) {
     for note in notes {
         wrap(text, note, "  ", look);
     }
-    if let Some((label, command)) = on_kafka {
+    if let Some(OnKafka { label, command: Some(command), .. }) = on_kafka {
         let _ = writeln!(text, "  {label}\n    {command}");
     }
 }
