@@ -233,20 +233,23 @@ fn the_chinese_readme_is_as_new_as_the_english_one() {
 #[test]
 fn the_first_command_prints_what_the_readme_shows() {
     let readme = include_str!("../../README.md");
-    let (_, lines) = &blocks(readme)[0];
-    let [first_command, shown @ .., second_command] = &lines[..] else {
-        panic!("the first block has two commands")
-    };
+    let [(_, commands), (_, shown), ..] = &blocks(readme)[..] else { panic!("it has two blocks") };
+    let [first_command, _] = commands[..] else { panic!("the first block has two commands") };
+    assert!(!shown.iter().any(|line| line.contains('…')), "the output is whole");
 
     let ci_script = include_str!("../../.ci/run");
-    for command in [first_command, second_command] {
-        let step = format!("step {}", command.trim_start_matches("$ "));
+    for command in commands {
+        let step = format!("step {command}");
         assert!(ci_script.lines().any(|line| line == step), ".ci/run lacks `{step}`");
     }
 
-    let file = first_command.strip_prefix("$ cargo run --release -- run ").expect("it runs a file");
+    let file = first_command.strip_prefix("cargo run --release -- run ").expect("it runs a file");
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let output = output_of(&format!("faultline run '{ROOT}/{file}'"), directory.path());
+    let copy = directory.path().join(file);
+    fs::create_dir_all(copy.parent().expect("it is in a folder")).expect("that is writable");
+    fs::copy(Path::new(ROOT).join(file), copy).expect("the file is readable");
+
+    let output = output_of(&format!("faultline run {file}"), directory.path());
     assert!(matches(shown, &output.lines().collect::<Vec<_>>()), "{output}");
 }
 

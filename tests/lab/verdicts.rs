@@ -5,6 +5,7 @@ use faultline_judge::{Judge, RunOutcome, examine};
 use faultline_report::{Check, Expectations, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
+use faultline_trace::TraceKind::Unknown;
 
 fn text_of(name: &str) -> String {
     std::fs::read_to_string(format!("tests/fixtures/verdicts/{name}.toml")).unwrap()
@@ -132,12 +133,18 @@ fn an_operators_first_file_is_accepted_as_it_is() {
     assert_eq!(Vec::from_iter(factors), [2, 3, 2, 3]);
 }
 
+/// The output of a member is in its transaction, so the final read shows what it has done twice.
 #[test]
-fn a_transaction_in_doubt_that_was_aborted_has_processed_nothing() {
-    let (run, outcome) = judged(&text_of("transaction-in-doubt"));
+fn work_in_a_transaction_is_reprocessed_only_if_its_output_is_duplicated() {
+    let mut in_doubt = 0;
+    for moment in [110].into_iter().chain(faultline_testkit::sample(1, 20..200)) {
+        let text = text_of("transaction-in-doubt").replace(">= 110", &format!(">= {moment}"));
+        let (run, outcome) = judged(&text);
 
-    let mut events = outcome.trace.iter();
-    assert!(events.any(|event| matches!(event.what, faultline_trace::TraceKind::Unknown { .. })));
-    assert_eq!(run.figures.figure(Figure::Duplicated), Some(0));
-    assert_eq!(run.figures.figure(Figure::Reprocessed), Some(0));
+        let [reprocessed, duplicated] =
+            [Figure::Reprocessed, Figure::Duplicated].map(|figure| run.figures.figure(figure));
+        assert_eq!(reprocessed, duplicated, "after {moment} records");
+        in_doubt += outcome.trace.iter().filter(|it| matches!(it.what, Unknown { .. })).count();
+    }
+    assert!(in_doubt > 0, "no member was left in doubt");
 }

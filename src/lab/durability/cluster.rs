@@ -36,7 +36,7 @@ impl Cluster<'_> {
             None => (String::new(), include_str!("cluster.toml").to_owned()),
         };
         let mut document: DocumentMut = text.parse().expect("it was read as TOML before");
-        for key in ["seed", "duration", "matrix", "fault", "tolerate", "expect", "lesson", "stop"] {
+        for key in ["seed", "matrix", "fault", "tolerate", "expect", "lesson", "stop"] {
             document.remove(key);
         }
 
@@ -65,6 +65,9 @@ impl Cluster<'_> {
         let mut base =
             faultline_scenario::parse("assess", &file, &format!("# The cluster.\n{document}"))?;
         base.variants.truncate(1);
+
+        // The duration has told the reader how many records a producer with only a rate sends.
+        base.duration = None;
 
         let variant = &mut base.variants[0];
         // Kafka's default is 1, which nobody wants for records that matter.
@@ -143,5 +146,29 @@ impl Setting {
         if !self.keeps_elr {
             variant.cluster.config.eligible_leader_replicas_version = 0;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_may_have_a_rate_and_a_duration_in_place_of_a_number_of_records() {
+        let text = include_str!("../../cli/first.toml");
+        let file = Box::leak(Box::new(faultline_scenario::ShippedScenario {
+            folder: "",
+            name: "first",
+            text,
+        }));
+        let source = Source::Shipped(file);
+        let cluster =
+            Cluster { kafka: None, properties: None, producer: None, scenario: Some(&source) };
+
+        let (base, _) = cluster.read().unwrap();
+        assert_eq!(
+            base.variants[0].producers().map(|(_, load, _)| load.records).sum::<u64>(),
+            2_000
+        );
     }
 }
