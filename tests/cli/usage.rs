@@ -1044,7 +1044,14 @@ fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     assert!(english.starts_with("AS EXPECTED  leader-power-loss, seed 1\n"), "{english}");
     assert!(english.contains("\nFix  --set acks=all\n"), "{english}");
     assert!(chinese.contains("\n对策  --set acks=all\n"), "{chinese}");
-    assert!(english.lines().count() <= 32 && chinese.lines().count() <= 32, "{english}{chinese}");
+
+    // The answer has a screen of 32 lines, and the command for Kafka has two more.
+    for text in [&english, &chinese] {
+        let (for_kafka, others): (Vec<_>, Vec<_>) =
+            text.lines().partition(|line| line.to_lowercase().contains(" kafka"));
+        assert!(others.len() <= 32 && for_kafka.len() == 2, "{text}");
+    }
+
     let report: Value = serde_json::from_str(&run("C", &["--format", "json"])).unwrap();
     let (answer, statements) =
         (&report["runs"][1]["answer"], report["runs"][1]["statements"].as_array().unwrap());

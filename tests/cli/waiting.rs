@@ -297,12 +297,12 @@ fn the_output_does_not_depend_on_the_jobs() {
 #[test]
 fn a_scenario_beyond_the_memory_gets_a_warning_before_it_starts() {
     // The late start keeps the run from really taking that memory.
-    let huge = ENDLESS.replace("500000", "5000000") + "value-bytes = 1000000\nstart = '24h'\n";
+    let huge = ENDLESS.replace("500000", "1000000000") + "start = '24h'\n";
     let mut running = Running::start("run own.toml", &huge);
 
     let mut stderr = String::new();
     BufReader::new(running.child.stderr.take().unwrap()).read_line(&mut stderr).unwrap();
-    assert!(stderr.contains("warning: a run of own may need about 15004."), "{stderr}");
+    assert!(stderr.contains("warning: a run of own may need about 770."), "{stderr}");
 }
 
 #[test]

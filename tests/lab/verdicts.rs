@@ -5,7 +5,8 @@ use faultline_judge::{Judge, RunOutcome, examine};
 use faultline_report::{Check, Expectations, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
-use faultline_trace::TraceKind::Unknown;
+use faultline_trace::Awaited;
+use faultline_trace::TraceKind::{Unknown, Waited};
 
 fn text_of(name: &str) -> String {
     std::fs::read_to_string(format!("tests/fixtures/verdicts/{name}.toml")).unwrap()
@@ -147,4 +148,43 @@ fn work_in_a_transaction_is_reprocessed_only_if_its_output_is_duplicated() {
         in_doubt += outcome.trace.iter().filter(|it| matches!(it.what, Unknown { .. })).count();
     }
     assert!(in_doubt > 0, "no member was left in doubt");
+}
+
+#[test]
+fn a_member_that_fails_with_its_rack_is_never_said_to_run() {
+    let mut dead_members = 0;
+    let cases = itertools::iproduct!(["power-loss", "crash"], ["java", "librdkafka"], 0..20);
+    for (fault, client, moment) in faultline_testkit::spread_sample(21, cases) {
+        let member = format!(
+            "kind = 'consume', topic = 't', group = 'g', processing = '20ms', client = '{client}'"
+        );
+        let (run, outcome) = judged(&format!(
+            "# A rack fails.
+            cluster = {{ racks = ['a', 'b', 'c'], config.'offsets.topic.num.partitions' = 1 }}
+            topic = [{{ name = 't', partitions = 2, replication-factor = 3 }}]
+            workload = [
+              {{ kind = 'produce', topic = 't', acks = 'all', records = 400, rate = 40, keys = 9 }},
+              {{ {member}, rack = 'b' }},
+              {{ {member}, rack = 'c' }},
+            ]
+            fault = [{{ at = '{}ms', do = '{fault}', target = 'rack(b)', for = '70s' }}]
+            expect.'*' = {{ reprocessed = 0, processing-delay = '< 5s' }}",
+            3_000 + 37 * moment
+        ));
+
+        // The other member's session can really expire, if the coordinator was in that rack.
+        for story in run.modes.iter().filter_map(|found| found.story.as_ref()) {
+            let mut facts = story.statements.iter().map(|it| serde_json::json!(it.fact));
+            let is_about_it = facts.any(|fact| fact["client"] == "consumer-1");
+            assert!(story.mode != Some(Mode::SessionExpired) || !is_about_it, "{story:?}");
+            dead_members += usize::from(story.mode == Some(Mode::DeadMember));
+        }
+
+        for event in outcome.trace.iter() {
+            if let Waited { awaited: Awaited::Processing, since, .. } = event.what {
+                assert!(event.at.since(since).as_secs() < 20, "{fault} {client} {moment}");
+            }
+        }
+    }
+    assert!(dead_members > 0, "no group has waited for the dead member");
 }

@@ -768,13 +768,14 @@ fn a_read_of_many_pieces_copies_none_of_them() {
     on_fresh_disk(|disk| {
         let (_, mut log) = create(&disk, &LogConfig::default());
         // Followers cut the page cache into pieces by reading its end; blocks of 64 KiB do too.
-        while log.log_end() < Offset(1_000) {
-            append(&mut log, 2, 1);
+        // The values are short, because the disk packs padding and has to copy it for a read.
+        while log.log_end() < Offset(4_000) {
+            log.append_from_client(&batch_of(2, 8, 1_000), LeaderEpoch(1), 0).unwrap();
             log.read(log.log_end() + -1, log.log_end(), 1 << 20, true).unwrap();
         }
         let file = disk.open(SEGMENT_0).unwrap();
         let cached = file.read_pieces(0, file.len() as usize).unwrap();
-        let all = log.read(Offset(0), Offset(1_000), 1 << 20, true).unwrap();
+        let all = log.read(Offset(0), Offset(4_000), 1 << 20, true).unwrap();
         assert!(all.pieces().count() > 2, "{} pieces", all.pieces().count());
         assert_eq!((all.len(), bytes_shared(&all, &cached)), (cached.len(), cached.len()));
         let before = all.to_bytes();

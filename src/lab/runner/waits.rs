@@ -114,6 +114,14 @@ impl RunState {
         }
     }
 
+    /// Notes that the machine of a client has stopped, which the client cannot report itself.
+    pub(crate) fn await_machine(&mut self, now: Time, machine: Name) {
+        if let Some(client) = self.waits.clients.iter().find(|client| client.name == machine) {
+            let topic = client.topic;
+            self.note_waits(now, machine, &topic, |waits| waits.push(Wait::of(Awaited::Restart)));
+        }
+    }
+
     /// Notes further waits of a client, whose other waits go on.
     pub(crate) fn add_waits(&mut self, now: Time, name: Name, topic: &str, waits: &[Wait]) {
         if self.waits.is_over || waits.is_empty() {

@@ -24,7 +24,7 @@ use crate::waiting::ROUND_TRIP;
 
 /// Whether the process of a member ends with this event.
 pub(crate) fn is_end(what: &TraceKind) -> bool {
-    matches!(what, TraceKind::Member(MemberEvent::Ended { .. }))
+    matches!(what, TraceKind::Member(MemberEvent::Ended { .. }) | TraceKind::Stopped { .. })
 }
 
 fn is_rebalance(what: &TraceKind) -> bool {

@@ -210,6 +210,11 @@ impl Verifier<'_> {
                 let (effect, name) = effect_of(&self.variant.faults.get(index)?.action)?;
                 Fact::MessageHit { fault: index + 1, effect, name, from, to }
             }
+            TraceKind::Stopped { .. }
+                if self.workload(&event.machine).is_some_and(|it| it.membership().is_some()) =>
+            {
+                Fact::MemberEnded { closed: false }
+            }
             TraceKind::Stopped { power_lost } => {
                 let how = if !power_lost {
                     Stop::Killed

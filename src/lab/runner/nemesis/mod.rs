@@ -334,6 +334,7 @@ impl Nemesis {
         self.release(|place, _| place == (machine.into(), None));
         let power_lost = power_loss.is_some();
         self.note_in_its_cluster(now, machine, TraceKind::Stopped { power_lost });
+        self.cluster.recorder.state().await_machine(now, machine.into());
     }
 
     fn boot(&mut self, machine: &str) {
