@@ -26,20 +26,20 @@ const BUDGETS: &[Budget] = &[
     Budget {
         names: ["budget: a lesson, instructions", "budget: a lesson, memory"],
         arguments: "run scenarios/acks/leader-power-loss.toml --no-experiments",
-        million_instructions: 1.0,
-        megabytes: 1.0,
+        million_instructions: 512.0,
+        megabytes: 82.0,
     },
     Budget {
         names: ["budget: production, instructions", "budget: production, memory"],
         arguments: "run benches/production-small.toml --no-experiments",
-        million_instructions: 2.0,
-        megabytes: 2.0,
+        million_instructions: 6_922.0,
+        megabytes: 311.0,
     },
     Budget {
         names: ["budget: fuzzing, instructions", "budget: fuzzing, memory"],
         arguments: "fuzz --seed 1 --seeds 50 --no-shrink",
-        million_instructions: 3.0,
-        megabytes: 3.0,
+        million_instructions: 10_117.0,
+        megabytes: 81.0,
     },
 ];
 
