@@ -297,6 +297,12 @@ struct Collected {
 }
 
 impl Collected {
+    /// The index of the task that the answer is about.
+    fn answering(&self) -> Option<usize> {
+        let (index, _) = self.reports.iter().rev().max_by_key(|(_, report)| interest(report))?;
+        Some(*index)
+    }
+
     fn take_original(&mut self, variant: usize) -> Option<Original> {
         self.shown.get_mut(&variant)?.details.as_mut()?.original.take()
     }
@@ -508,8 +514,7 @@ impl<'a> Writer<'a> {
         }
 
         let collected = lock(&self.collected[0]);
-        let reports = collected.reports.iter().rev();
-        let answering = reports.max_by_key(|(_, report)| interest(report)).map(|(index, _)| *index);
+        let answering = collected.answering();
 
         let mut awaiting = BTreeMap::new();
         for &Shown { index, .. } in collected.shown.values() {
@@ -540,6 +545,7 @@ impl<'a> Writer<'a> {
         let workers = Workers::new(jobs);
         let _spinner = pool::spinner_of_experiments(workers.clone());
 
+        let answering = lock(collected).answering();
         let waiting = Mutex::new(damaged);
         let next = || lock(&waiting).pop_first();
         for_each(jobs.min(count), next, |(index, mut report)| {
@@ -549,7 +555,10 @@ impl<'a> Writer<'a> {
             let resources = Resources { budget, workers: workers.clone(), original, sweep };
             investigate(scenario, variant, text, &mut report, resources);
 
-            report.recording.folder = Some(self.folder(0).path().display().to_string());
+            // The report saves the confirmation of only the run that answers.
+            if Some(index) == answering {
+                report.recording.folder = Some(self.folder(0).path().display().to_string());
+            }
             self.keep_small_copy(variant, &report);
             lock(collected).reports.insert(index, report);
         });

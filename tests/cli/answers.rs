@@ -250,3 +250,14 @@ fn the_file_that_confirms_a_fix_passes_by_that_fix() {
         assert!(confirmed.starts_with("PASS") && confirmed.contains('✓'), "{confirmed}");
     }
 }
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn only_the_variant_whose_confirmation_is_saved_names_it() {
+    let scenario = SCENARIO.replace("acks = \"1\"\n", "") + "[expect]\n'*' = { lost = 0 }";
+    let output = shell("faultline run mine.toml --format junit", directory_with(&scenario));
+    let text = String::from_utf8_lossy(&output.stdout);
+
+    let cases = |part| text.split("<testcase").filter(|case| case.contains(part)).count();
+    assert!(cases("Fix  ") > 1 && cases("confirm.toml") == 1, "{text}");
+}

@@ -136,7 +136,7 @@ fn an_operators_first_file_is_accepted_as_it_is() {
 
 /// The output of a member is in its transaction, so the final read shows what it has done twice.
 #[test]
-fn work_in_a_transaction_is_reprocessed_only_if_its_output_is_duplicated() {
+fn work_in_a_transaction_is_not_reprocessed_while_no_output_is_duplicated() {
     let mut in_doubt = 0;
     for moment in [110].into_iter().chain(faultline_testkit::sample(1, 20..200)) {
         let text = text_of("transaction-in-doubt").replace(">= 110", &format!(">= {moment}"));
@@ -144,7 +144,7 @@ fn work_in_a_transaction_is_reprocessed_only_if_its_output_is_duplicated() {
 
         let [reprocessed, duplicated] =
             [Figure::Reprocessed, Figure::Duplicated].map(|figure| run.figures.figure(figure));
-        assert_eq!(reprocessed, duplicated, "after {moment} records");
+        assert_eq!([reprocessed, duplicated], [Some(0); 2], "after {moment} records");
         in_doubt += outcome.trace.iter().filter(|it| matches!(it.what, Unknown { .. })).count();
     }
     assert!(in_doubt > 0, "no member was left in doubt");

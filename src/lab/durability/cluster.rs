@@ -50,11 +50,8 @@ impl Cluster<'_> {
             }
         }
 
-        if let Some(path) = self.producer
-            && let Some(workloads) =
-                document.get_mut("workload").and_then(Item::as_array_of_tables_mut)
-        {
-            for workload in workloads.iter_mut() {
+        if let Some(path) = self.producer {
+            for workload in faultline_scenario::edit::tables(&mut document, "workload") {
                 if workload.get("kind").and_then(Item::as_str) == Some("produce") {
                     workload.insert("properties", value(absolute(path)));
                 }
