@@ -255,7 +255,8 @@ fn the_file_that_confirms_a_fix_passes_by_that_fix() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn only_the_variant_whose_confirmation_is_saved_names_it() {
     let scenario = SCENARIO.replace("acks = \"1\"\n", "") + "[expect]\n'*' = { lost = 0 }";
-    let output = shell("faultline run mine.toml --format junit", directory_with(&scenario));
+    let here = directory_with(&scenario);
+    let output = shell("faultline run mine.toml --format junit", &here);
     let text = String::from_utf8_lossy(&output.stdout);
 
     let cases = |part| text.split("<testcase").filter(|case| case.contains(part)).count();

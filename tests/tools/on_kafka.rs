@@ -181,8 +181,8 @@ fn the_showcase_agrees_with_our_client_and_with_javas() {
 #[ignore = "it needs Apache Kafka"]
 fn kafka_alone_decides_the_exit_code_of_a_change() {
     let file = format!(
-        "# A claim.\n{PRODUCER}records = 50\nrate = 10\n[expect]\n'*' = {{ acked = 50 }}\n\
-         [[fault]]\nat = '1s'\ndo = 'rolling-restart'\ntarget = 'broker(1)'\n"
+        "# A claim.\n{PRODUCER}records = 50\nrate = 1\n[expect]\n'*' = {{ acked = 50 }}\n\
+         [[fault]]\nat = '1s'\ndo = 'rolling-restart'\ntarget = 'brokers'\n"
     );
     let (code, runs) = real_runs(&file, "mine.toml --seeds 2");
     assert_eq!((code, runs.len()), (0, 2), "{runs:?}");
