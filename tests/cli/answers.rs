@@ -244,7 +244,8 @@ fn the_file_that_confirms_a_fix_passes_by_that_fix() {
         let here = directory_with(&scenario);
         let output = shell("faultline run mine.toml", &here);
         let text = String::from_utf8_lossy(&output.stdout);
-        let command = text.lines().find_map(|line| line.strip_suffix(" --on kafka"));
+        let next = text.lines().find_map(|line| line.strip_prefix("Next "));
+        let command = next.and_then(|line| line.strip_suffix(" --on kafka"));
 
         let confirmed = printed(&format!("{} --no-experiments", command.expect(&text)), &here);
         assert!(confirmed.starts_with("PASS") && confirmed.contains('✓'), "{confirmed}");

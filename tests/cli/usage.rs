@@ -1045,11 +1045,9 @@ fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     assert!(english.contains("\nFix  --set acks=all\n"), "{english}");
     assert!(chinese.contains("\n对策  --set acks=all\n"), "{chinese}");
 
-    // The answer has a screen of 32 lines, and the command for Kafka has two more.
     for text in [&english, &chinese] {
-        let (for_kafka, others): (Vec<_>, Vec<_>) =
-            text.lines().partition(|line| line.to_lowercase().contains(" kafka"));
-        assert!(others.len() <= 32 && for_kafka.len() == 2, "{text}");
+        assert!(text.lines().count() <= 32, "{text}");
+        assert!(text.contains("confirm.toml --on kafka\n"), "{text}");
     }
 
     let report: Value = serde_json::from_str(&run("C", &["--format", "json"])).unwrap();

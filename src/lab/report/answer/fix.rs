@@ -37,14 +37,12 @@ pub(super) struct Fix {
     pub notes: Vec<String>,
 }
 
-/// How to play the change on Apache Kafka.
+/// How a page says that Apache Kafka can play the change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(super) struct OnKafka {
     pub label: String,
     /// A page may be shared, so it names only the file beside it.
     pub file: &'static str,
-    /// `None` if the command has saved no report.
-    pub command: Option<String>,
 }
 
 /// One change that was tried.
@@ -141,11 +139,14 @@ fn options_of(remedy: &Remedy) -> Option<String> {
 
 fn on_kafka(run: &JudgedRun, language: Language) -> Option<OnKafka> {
     run.remedy.as_ref()?.confirmation.as_ref()?;
+    Some(OnKafka { label: language.plain("confirm-on-kafka"), file: CONFIRMATION })
+}
 
-    let command = run.recording.folder.as_ref().map(|folder| {
-        format!("faultline run {} --on kafka", quote(&format!("{folder}/{CONFIRMATION}")))
-    });
-    Some(OnKafka { label: language.plain("confirm-on-kafka"), file: CONFIRMATION, command })
+/// The command that plays the change on Apache Kafka. `None` if no file was saved for that.
+pub(super) fn confirming_command(run: &JudgedRun) -> Option<String> {
+    run.remedy.as_ref()?.confirmation.as_ref()?;
+    let folder = run.recording.folder.as_ref()?;
+    Some(format!("faultline run {} --on kafka", quote(&format!("{folder}/{CONFIRMATION}"))))
 }
 
 fn seeds_heading(goal: Goal, language: Language) -> String {

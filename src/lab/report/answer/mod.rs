@@ -536,8 +536,13 @@ fn other_harms(
     if parts.is_empty() { None } else { Some(parts.join(&language.plain("comma"))) }
 }
 
-/// `replay` repeats a run and tells all of its harm. After a pass, other faults are next.
+/// After a change that helps, Kafka should confirm it. Otherwise, `replay` repeats the run and
+/// tells all of its harm. After a pass, other faults are next.
 fn next_command(run: &JudgedRun) -> Option<String> {
+    if let Some(command) = fix::confirming_command(run) {
+        return Some(command);
+    }
+
     let again = command_of(run)?;
     if run.recording.on.is_some() || !run.applications.is_empty() {
         return Some(again);

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use unicode_width::UnicodeWidthStr as _;
 
-use super::fix::{Fix, OnKafka};
+use super::fix::Fix;
 use super::verdict::{Row, Variant};
 use super::{Answer, Event, Results, Timeline, Tone};
 use crate::look::wrap_at;
@@ -292,7 +292,7 @@ fn write_labelled(text: &mut String, label: &str, lead: &str, prose: &str, look:
 }
 
 fn write_fix(text: &mut String, fix: &Fix, look: Look) {
-    let Fix { label, options, words, on_kafka, header, rows, notes, .. } = fix;
+    let Fix { label, options, words, header, rows, notes, .. } = fix;
     let rows = rows.iter().take(TRIALS_MAX).map(|row| &row.cells);
     match (options, words) {
         // Options are never wrapped, so that they can be copied.
@@ -321,8 +321,5 @@ fn write_fix(text: &mut String, fix: &Fix, look: Look) {
 
     for note in notes {
         wrap(text, note, "  ", look);
-    }
-    if let Some(OnKafka { label, command: Some(command), .. }) = on_kafka {
-        let _ = writeln!(text, "  {label}\n    {command}");
     }
 }
