@@ -29,19 +29,20 @@ fn real_runs(file: &str, args: &str) -> (i32, Vec<Value>) {
     runs_on("kafka", file, args)
 }
 
-/// Whether the runs of a shipped scenario pass a check. If its own seed does not, three get a try,
-/// because the result of a race can differ by chance.
-fn holds_within_three_seeds(args: &str, check: impl Fn(&[Value]) -> bool) -> bool {
-    check(&real_runs("", args).1) || check(&real_runs("", &format!("{args} --seeds 3")).1)
+fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
+    let (code, runs) = played_runs(kafka, file, args);
+    (code, runs.iter().map(|run| run["real"].clone()).collect())
 }
 
-fn runs_on(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
+/// Returns the exit code, and the model's side of each run that Kafka has played too.
+fn played_runs(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("mine.toml"), file).unwrap();
     let (code, said) = faultline(dir.path(), &format!("run {args} --on {kafka} --format json"));
     let json: Value = serde_json::from_str(&said).unwrap();
-    let real = json["runs"].as_array().unwrap().iter().map(|run| run["real"].clone());
-    (code, real.filter(|it| it["digest"].is_string()).collect())
+
+    let runs = json["runs"].as_array().unwrap().iter();
+    (code, runs.filter(|run| run["real"]["digest"].is_string()).cloned().collect())
 }
 
 /// Whether the figures agree. The decisions of a run with races can diverge by chance.
@@ -49,17 +50,16 @@ fn has_same_outcome(real: &Value) -> bool {
     real["agreement"] == "agrees" || real["agreement"] == "same-outcome"
 }
 
-/// Whether Kafka has kept the claim of each variant on some seed, and the model's figures agree.
-/// The other seeds may only miss an expectation. `scenarios::` checks the claims on the model.
-fn has_claimed_outcome(runs: &[Value]) -> bool {
-    let mut variants = runs.chunk_by(|one, other| one["variant"] == other["variant"]);
-    let is_sound = |run: &Value| {
-        let has_bug = run["findings"].as_array().unwrap().iter().any(|it| it["class"] == "bug");
-        !has_bug && (run["verdict"] == "as-expected" || run["verdict"] == "unexpected")
-    };
-    !runs.is_empty()
-        && runs.iter().all(|run| has_same_outcome(run) && is_sound(run))
-        && variants.all(|seeds| seeds.iter().any(|run| run["verdict"] == "as-expected"))
+/// Asserts that a scenario keeps its claims on Kafka and on the model, with the same figures. The
+/// exit code of `--on` ignores the model, so this is what fails on a difference.
+fn assert_both_keep_the_claims(args: &str) {
+    let (code, runs) = played_runs("kafka", "", args);
+    assert!(code == 0 && !runs.is_empty(), "{args}: exit code {code}, {runs:?}");
+
+    for run in runs {
+        assert_eq!(run["verdict"], "as-expected", "{args}: {run}");
+        assert!(has_same_outcome(&run["real"]), "{args}: {run}");
+    }
 }
 
 fn breaks(real: &Value, rule: &str) -> bool {
@@ -118,9 +118,8 @@ fn our_findings_show() {
         ("lost-revocation --java-client", "owned-twice"),
         ("late-assignment-ack --java-client", "owned-twice"),
     ];
-    let fails = |(name, rule): &(&str, &str)| {
-        !holds_within_three_seeds(name, |runs| runs.iter().any(|it| breaks(it, rule)))
-    };
+    let fails =
+        |(name, rule): &(&str, &str)| !real_runs("", name).1.iter().any(|it| breaks(it, rule));
     let sample = faultline_testkit::sample(3, findings);
     assert_eq!(Vec::from_iter(sample.into_iter().filter(fails)), []);
 }
@@ -144,7 +143,7 @@ fn share_groups_lose_and_repeat_the_same_records() {
         "share-dead-letter-lost",
         "share-initialized-twice",
     ] {
-        assert!(holds_within_three_seeds(name, has_claimed_outcome), "{name}");
+        assert_both_keep_the_claims(name);
     }
 }
 
@@ -163,18 +162,16 @@ fn former_differences_are_gone() {
         "replaced-by-own-duplicate",
         "expired-offsets --variant auto.offset.reset=earliest,offsets.retention.minutes=1",
     ] {
-        assert!(holds_within_three_seeds(name, has_claimed_outcome), "{name}");
+        assert_both_keep_the_claims(name);
     }
 }
 
-/// The exit code of `--on` ignores the model, so this test is what fails on a difference.
 #[test]
 #[ignore = "it needs Apache Kafka"]
 fn the_showcase_agrees_with_our_client_and_with_javas() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/suites/kafka/java-client.toml");
-    for args in ["leader-power-loss".to_owned(), format!("{file} --java-client")] {
-        assert!(holds_within_three_seeds(&args, has_claimed_outcome), "{args}");
-    }
+    assert_both_keep_the_claims("leader-power-loss");
+    assert_both_keep_the_claims(&format!("{file} --java-client"));
 }
 
 #[test]
