@@ -325,7 +325,7 @@ impl Candidates<'_> {
     }
 
     fn harms_producers(&self) -> bool {
-        matches!(self.lead.harm, Harm::WriteOutage | Harm::Failed | Harm::Hung)
+        matches!(self.lead.harm, Harm::WriteOutage | Harm::Failed)
     }
 
     /// Adds the edits without which one would be invalid, as three replicas need three brokers.
