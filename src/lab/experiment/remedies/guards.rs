@@ -78,13 +78,16 @@ impl Guards<'_> {
     }
 
     /// Some timeouts also decide how long a run waits for a slow group. So a backlog that was still
-    /// shrinking is compared at the same time, unless the changed run has finished by then.
+    /// shrinking is compared at the same time, unless the changed run has finished more by then.
     fn only_waits_longer(&self) -> bool {
         self.harm == Harm::Unprocessed
             && self.pairs().any(|(before, after)| {
                 let in_time = after.processed.iter().filter(|at| **at <= before.ended_at).count();
+                let has_finished =
+                    in_time == after.processed.len() && in_time > before.processed.len();
+
                 before.report.figures.consumers.is_cut_short()
-                    && in_time < after.processed.len()
+                    && !has_finished
                     && in_time * 4 <= before.processed.len() * 5
             })
     }
