@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use faultline_config::{Scope, modelled};
 use faultline_explain::Harm;
-use faultline_scenario::{Action, AdminAction, Side, Topic, Variant};
+use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant, Workload};
 use faultline_statement::{Mode, Prevention};
 use faultline_timeline::Figure;
 use faultline_verdict::{JudgedRun, Occurrence};
@@ -325,7 +325,17 @@ impl Candidates<'_> {
     }
 
     fn harms_producers(&self) -> bool {
-        matches!(self.lead.harm, Harm::WriteOutage | Harm::Failed)
+        match self.lead.harm {
+            Harm::WriteOutage | Harm::Failed => true,
+            Harm::Hung => self.variant.workloads.iter().any(|it| self.is_hung_producer(it)),
+            _ => false,
+        }
+    }
+
+    fn is_hung_producer(&self, workload: &Workload) -> bool {
+        let mut stopped = self.run.figures.stopped_clients.iter();
+        matches!(workload.role, Role::Producer { .. })
+            && stopped.any(|(harm, client)| *harm == Harm::Hung && client.as_str() == workload.name)
     }
 
     /// Adds the edits without which one would be invalid, as three replicas need three brokers.
