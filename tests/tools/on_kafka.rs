@@ -152,7 +152,6 @@ fn share_groups_lose_and_repeat_the_same_records() {
 #[ignore = "it needs Apache Kafka"]
 fn former_differences_are_gone() {
     for name in [
-        "acks-0-quick-restart",
         "offline-marker-skipped",
         "clock-step-on-controller",
         "crash-before-the-response",
@@ -164,6 +163,17 @@ fn former_differences_are_gone() {
     ] {
         assert_both_keep_the_claims(name);
     }
+}
+
+/// The loss comes from a race, which the same seed need not decide in the same way on both sides.
+#[test]
+#[ignore = "it needs Apache Kafka"]
+fn a_quick_restart_can_lose_all_waiting_records_on_both_sides() {
+    let name = "acks-0-quick-restart";
+    let (_, runs) = played_runs("kafka", "", &format!("{name} --seeds 3"));
+    assert_eq!(runs[0]["verdict"], "as-expected", "{runs:?}");
+    assert!(runs.iter().any(|run| run["real"]["verdict"] == "as-expected"), "{runs:?}");
+    assert!(runs.iter().all(|run| has_same_outcome(&run["real"])), "{runs:?}");
 }
 
 #[test]
