@@ -49,7 +49,7 @@ mod story;
 mod table;
 mod tried;
 
-pub use answer::{Answer, AnswerJson, LineJson, answer, interest, remedy_text};
+pub use answer::{Answer, AnswerJson, LineJson, answer, confirming_command, interest, remedy_text};
 pub use columns::Column;
 pub use diagram::{Diagram, capture, diagram};
 pub use faultline_explain::Harm;

@@ -143,7 +143,7 @@ fn on_kafka(run: &JudgedRun, language: Language) -> Option<OnKafka> {
 }
 
 /// The command that plays the change on Apache Kafka. `None` if no file was saved for that.
-pub(super) fn confirming_command(run: &JudgedRun) -> Option<String> {
+pub fn confirming_command(run: &JudgedRun) -> Option<String> {
     run.remedy.as_ref()?.confirmation.as_ref()?;
     let folder = run.recording.folder.as_ref()?;
     Some(format!("faultline run {} --on kafka", quote(&format!("{folder}/{CONFIRMATION}"))))

@@ -25,10 +25,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use self::fix::Fix;
-pub use self::fix::remedy_text;
 pub(crate) use self::fix::row_sentence;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use self::fix::{CONFIRMATION, EDITED_FILE};
+pub use self::fix::{confirming_command, remedy_text};
 pub use self::json::{AnswerJson, LineJson, answer};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use self::verdict::name_of;
@@ -539,7 +539,7 @@ fn other_harms(
 /// After a change that helps, Kafka should confirm it. Otherwise, `replay` repeats the run and
 /// tells all of its harm. After a pass, other faults are next.
 fn next_command(run: &JudgedRun) -> Option<String> {
-    if let Some(command) = fix::confirming_command(run) {
+    if let Some(command) = confirming_command(run) {
         return Some(command);
     }
 

@@ -15,7 +15,7 @@ use faultline_judge::{Cause, Guarantee, Guaranteed};
 use faultline_protocol::defect::Defect;
 use faultline_report::page::{self, Neighbours};
 use faultline_report::{
-    Answer, JudgedRun, Language, Look, SCHEMA, Text, Verdict, count, list, wrap,
+    Answer, JudgedRun, Language, Look, SCHEMA, Text, Verdict, confirming_command, count, list, wrap,
 };
 use faultline_scenario::{FaultKind, Scenario, render};
 use itertools::Itertools as _;
@@ -317,7 +317,11 @@ impl FailureReport {
             text.push('\n');
             wrap(text, &with_remedy.text(), "", look);
         }
+
         let _ = writeln!(text, "\n{} faultline run {file}", look.bold("Reproduce:"));
+        if let Some(command) = confirming_command(run) {
+            let _ = writeln!(text, "{} {command}", look.bold("Confirm the change:"));
+        }
     }
 
     fn origin(&self) -> String {
