@@ -29,8 +29,12 @@ fn limit_of(goal: &str) -> Option<String> {
         return Some("0".to_owned());
     }
 
+    let limit = goal.strip_prefix("within ")?;
+    let Some((number, unit)) = limit.split_once(' ') else {
+        return Some(format!("'<= {}'", limit.replace(',', "")));
+    };
+
     // Seconds are printed with one digit after the point, so the limit may be a little higher.
-    let (number, unit) = goal.strip_prefix("within ")?.split_once(' ')?;
     let number: f64 = number.parse().unwrap();
     Some(format!("'<= {:.0}ms'", if unit == "s" { number * 1_000.0 + 50.0 } else { number }))
 }
@@ -50,7 +54,7 @@ fn check_printed_fix(text: &str) -> bool {
     };
 
     // The table below that line names the figure and the goal.
-    let header = r"worst (\S+) +seeds (that pass|where it is short|with none|within \S+ m?s)";
+    let header = r"worst (\S+) +seeds (that pass|where it is short|with none|within \S+( m?s)?)";
     let header = Regex::new(header).unwrap().captures(&answer).expect(&answer);
     let (figure, goal) = (&header[1], &header[2]);
 
