@@ -51,7 +51,8 @@ pub struct Line {
     /// Milliseconds since the workloads began. A wait has the time of its start.
     pub at_ms: u64,
     pub statement: Statement,
-    /// The number of equal events. The statement is about the first.
+    /// The number of equal events among those that were chosen for the timeline, so the run may
+    /// have more. The statement is about the first.
     pub times: usize,
     /// The time of the last of them.
     pub last_ms: u64,

@@ -573,7 +573,7 @@ what-happened = What happened{$partition ->
        *[other] record {$record} of{" "}
         }{$partition}
     }
-repeated-line = {$text} ({$amount} times until {DURATION($last)})
+repeated-line = {$text} (at least {$amount} times until {DURATION($last)})
 more-events = {$amount} more {$amount ->
     [1] event is
    *[other] events are

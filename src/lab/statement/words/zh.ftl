@@ -543,7 +543,7 @@ what-happened = {$partition ->
        *[other] 中消息 {$record}{" "}
         }的经过
     }
-repeated-line = {$text}（到 {DURATION($last)}为止共 {$amount} 次）
+repeated-line = {$text}（到 {DURATION($last)}为止至少 {$amount} 次）
 more-events = 另有 {$amount} 个事件未列出
 needs-marked = {$amount ->
     [1] 这个故障（!）是必要条件。
