@@ -208,6 +208,8 @@ fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
         "min-isr-1",
         "unclean-election",
         "isolated-leader",
+        // Here the pause makes a race possible, which does the harm on a few seeds.
+        "offsets-of-next-transaction",
     ];
     let mut work = Vec::new();
     let sampled = spread_sample(STEP, shipped());

@@ -176,7 +176,8 @@ impl Search<'_, '_> {
         // A part of a known set may do the damage now and then by a race, which any further fault
         // would seem to cause.
         let is_apart = known.iter().all(|set| set.is_disjoint(&other));
-        if is_apart || self.does_damage_on(&other, Rest::Any, 0.9)? {
+        let nearly_all = (self.expected_seeds() * 0.9).ceil() as usize;
+        if is_apart || self.does_damage_on(&other, Rest::Any, nearly_all)? {
             return Ok(Some(other));
         }
         Ok(None)
@@ -211,17 +212,21 @@ impl Search<'_, '_> {
     /// on which it recurs. If it remains on only a few, its share has fallen further than chance
     /// explains, and it does not either.
     fn does_damage(&mut self, kept: &Factors, rest: Rest) -> Result<bool, Spent> {
-        self.does_damage_on(kept, rest, 1.0 / 3.0)
+        self.does_damage_on(kept, rest, (self.expected_seeds() / 3.0) as usize)
     }
 
-    /// Whether the damage stays on this share of the seeds on which chance would leave it.
-    fn does_damage_on(&mut self, kept: &Factors, rest: Rest, share: f64) -> Result<bool, Spent> {
+    /// The number of sampled seeds on which chance would leave the damage.
+    fn expected_seeds(&self) -> f64 {
+        self.survey.samples().count() as f64 * (1.0 - self.survey.chance)
+    }
+
+    /// Whether the damage stays on so many of the sampled seeds, and on at least one.
+    fn does_damage_on(&mut self, kept: &Factors, rest: Rest, seeds: usize) -> Result<bool, Spent> {
         if kept == self.all {
             return Ok(true);
         }
 
-        let expected = self.survey.samples().count() as f64 * (1.0 - self.survey.chance);
-        let needed = ((expected * share) as usize).max(1);
+        let needed = seeds.max(1);
         let mut stays = 0;
         for (nth, before) in self.survey.samples().enumerate() {
             // If the damage was absent once, it will probably take all seeds to decide.
