@@ -29,6 +29,14 @@ pub(super) fn has_fallen(goal: Goal, before: u64, after: &JudgedRun) -> bool {
     goal::amount(goal, after).is_some_and(|after| after * 4 <= before * 3)
 }
 
+/// Whether a group is faster with a change. In the same time, it has processed `before` records
+/// without the change and `after` with it, and then has `left` more to do.
+///
+/// It must gain more than a quarter, unless it has worked off a backlog that was smaller than that.
+fn is_faster(before: usize, after: usize, left: usize) -> bool {
+    if left == 0 { after > before } else { after * 4 > before * 5 }
+}
+
 /// The checks of one attempt that has run on all seeds.
 pub(super) struct Guards<'a> {
     pub goal: Goal,
@@ -78,17 +86,16 @@ impl Guards<'_> {
     }
 
     /// Some timeouts also decide how long a run waits for a slow group. So a backlog that was still
-    /// shrinking is compared at the same time, unless the changed run has finished more by then.
+    /// shrinking is compared at the time at which the unchanged run ended.
     fn only_waits_longer(&self) -> bool {
         self.harm == Harm::Unprocessed
             && self.pairs().any(|(before, after)| {
                 let in_time = after.processed.iter().filter(|at| **at <= before.ended_at).count();
-                let has_finished =
-                    in_time == after.processed.len() && in_time > before.processed.len();
+                let never = after.report.figures.total(Harm::Unprocessed).amount as usize;
+                let left = after.processed.len() - in_time + never;
 
                 before.report.figures.consumers.is_cut_short()
-                    && !has_finished
-                    && in_time * 4 <= before.processed.len() * 5
+                    && !is_faster(before.processed.len(), in_time, left)
             })
     }
 
@@ -250,4 +257,22 @@ pub(super) fn fails_with_longer_faults(
 
     let breaks_limit = goal::unmet(goal, run).any(|it| it.has_failed() && !it.is_positive);
     Ok(breaks_limit || goal::amount(goal, run).is_some_and(|amount| amount > 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_faster;
+
+    #[test]
+    fn a_small_gain_counts_only_if_no_backlog_is_left() {
+        assert!(is_faster(100, 110, 0));
+        assert!(!is_faster(100, 110, 1));
+        assert!(is_faster(100, 126, 500));
+    }
+
+    #[test]
+    fn a_group_that_got_fewer_records_is_not_faster() {
+        assert!(!is_faster(100, 100, 0));
+        assert!(!is_faster(100, 60, 0));
+    }
 }
