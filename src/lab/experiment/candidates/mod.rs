@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use faultline_config::{Scope, modelled};
 use faultline_explain::Harm;
-use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant, Workload};
+use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant};
 use faultline_statement::{Mode, Prevention};
 use faultline_timeline::Figure;
 use faultline_verdict::{JudgedRun, Occurrence};
@@ -313,7 +313,7 @@ impl Candidates<'_> {
         );
         match row.place {
             // Producers have the same key, so an answer would seem to have tried theirs.
-            Place::Consumer if is_producer_key && self.harms_producers() => false,
+            Place::Consumer if is_producer_key && self.harms_only_producers() => false,
             Place::Mirror | Place::Remote => {
                 self.run.figures.total(self.lead.harm).cluster == Side::Target
             }
@@ -324,18 +324,19 @@ impl Candidates<'_> {
         }
     }
 
-    fn harms_producers(&self) -> bool {
+    fn harms_only_producers(&self) -> bool {
+        let stopped = self.run.figures.stopped_clients.iter();
+        let mut hung = stopped.filter(|(harm, _)| *harm == Harm::Hung);
         match self.lead.harm {
             Harm::WriteOutage | Harm::Failed => true,
-            Harm::Hung => self.variant.workloads.iter().any(|it| self.is_hung_producer(it)),
+            Harm::Hung => hung.all(|(_, client)| self.is_producer(client)),
             _ => false,
         }
     }
 
-    fn is_hung_producer(&self, workload: &Workload) -> bool {
-        let mut stopped = self.run.figures.stopped_clients.iter();
-        matches!(workload.role, Role::Producer { .. })
-            && stopped.any(|(harm, client)| *harm == Harm::Hung && client.as_str() == workload.name)
+    fn is_producer(&self, client: &str) -> bool {
+        let workload = self.variant.workloads.iter().find(|it| it.name == client);
+        workload.is_some_and(|it| matches!(it.role, Role::Producer { .. }))
     }
 
     /// Adds the edits without which one would be invalid, as three replicas need three brokers.
@@ -418,9 +419,45 @@ fn defaults(variant: &Variant, seen: &[Seen<'_>]) -> Vec<(Place, &'static str, S
 
 #[cfg(test)]
 mod tests {
+    use faultline_runner::run::{RunOptions, run_one};
     use faultline_statement::words::Language;
 
     use super::*;
+
+    /// The places in which a shorter `request.timeout.ms` may be tried while these clients hang.
+    fn places_of_request_timeout(hung: &[&str]) -> Vec<Place> {
+        let text = "# A test.
+            topic = [{ name = 'orders', replication-factor = 3 }]
+            workload = [
+                { kind = 'produce', topic = 'orders', records = 1 },
+                { kind = 'consume', topic = 'orders' },
+            ]";
+        let scenario = faultline_scenario::parse("test", "", text).unwrap();
+        let mut run = JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
+        run.figures.stopped_clients = hung.iter().map(|it| (Harm::Hung, (*it).into())).collect();
+
+        let lead = &Occurrence {
+            name: String::new(),
+            mode: None,
+            harm: Harm::Hung,
+            amount: 1,
+            without_faults: None,
+            needs: None,
+            story: None,
+        };
+        let variant = &scenario.variants[0];
+        let candidates = Candidates { variant, run: &run, lead, limit: None, others: Vec::new() };
+        let Recipe::Rows(rows) = recipe(Prevention::ShorterRequestTimeout) else { panic!() };
+        rows.iter().filter(|row| candidates.can_help(row)).map(|row| row.place).collect()
+    }
+
+    #[test]
+    fn the_timeouts_of_consumers_are_tried_only_if_a_consumer_hangs() {
+        let has_consumers = |hung| places_of_request_timeout(hung).contains(&Place::Consumer);
+        assert!(!has_consumers(&["producer-1"]));
+        assert!(has_consumers(&["consumer-1"]));
+        assert!(has_consumers(&["producer-1", "consumer-1"]));
+    }
 
     #[test]
     fn every_caveat_has_words() {
