@@ -169,6 +169,7 @@ fn a_fix_is_played_against_the_table() {
     let (_, text) =
         fuzz(&MIN_ISR_1.replace("'all'", "1").replace("machines = 1", "machines = 3"), "");
     assert!(text.contains("these incidents fail: 3 replicas lose all data"), "{text}");
+    assert!(!text.contains("Confirm the change"), "{text}");
 }
 
 /// One record of the copy has the bytes of a hundred, and so needs far longer on this network.

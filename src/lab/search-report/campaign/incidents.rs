@@ -74,6 +74,10 @@ impl WithRemedy {
         }
     }
 
+    pub(super) fn has_failures(&self) -> bool {
+        !self.failed.is_empty()
+    }
+
     pub(super) fn text(&self) -> String {
         let place = if self.is_on_copy { " on the copy" } else { "" };
         let mut text = match &self.failed[..] {

@@ -319,7 +319,10 @@ impl FailureReport {
         }
 
         let _ = writeln!(text, "\n{} faultline run {file}", look.bold("Reproduce:"));
-        if let Some(command) = confirming_command(run) {
+
+        // A confirmation plays only this failure, and could pass while the file is still unsafe.
+        let still_fails = self.with_remedy.as_ref().is_some_and(WithRemedy::has_failures);
+        if !still_fails && let Some(command) = confirming_command(run) {
             let _ = writeln!(text, "{} {command}", look.bold("Confirm the change:"));
         }
     }
