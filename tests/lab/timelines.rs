@@ -1,6 +1,9 @@
 //! Each figure has its own witness, and "What happened" shows only what was recorded. The runs are
 //! generated.
 
+use std::mem::discriminant;
+
+use faultline_explain::verify::Verifier;
 use faultline_explain::{LINES_MAX, Line};
 use faultline_fuzz::second_opinion::wrong_limit;
 use faultline_fuzz::{Profile, generate};
@@ -9,9 +12,10 @@ use faultline_protocol::observe::Observation;
 use faultline_report::{Figure, JudgedRun, Language, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Comparison, Expectation, Scenario, parse};
-use faultline_statement::Fact;
+use faultline_statement::{Anchor, Fact, Statement};
 use faultline_testkit::sample;
 use faultline_trace::{Trace, TraceKind};
+use faultline_world::Time;
 
 /// The figures that are the length of one wait.
 const WAITS: [Figure; 5] = [
@@ -46,7 +50,7 @@ pub fn asked(scenario: &Scenario, outcome: &RunOutcome, figure: Figure) -> Judge
 
 /// Whether the trace has the event of a line, and the limit that it names.
 fn is_recorded(line: &Line, outcome: &RunOutcome, trace: &Trace) -> bool {
-    let ms = |time: faultline_world::Time| time.since(outcome.started_at).as_millis() as u64;
+    let ms = |time: Time| time.since(outcome.started_at).as_millis() as u64;
     let Some(anchor) = line.statement.anchor else {
         let Fact::Waited { client, awaited: told, .. } = line.statement.fact else { return false };
         return trace.iter().filter(|event| event.machine == client).any(|event| {
@@ -70,16 +74,42 @@ fn is_recorded(line: &Line, outcome: &RunOutcome, trace: &Trace) -> bool {
     (ms(event.at), event.machine) == (line.at_ms, anchor.machine) && (has_its_limit || !needs_limit)
 }
 
+/// Whether a line is true of at least as many events as it counts, and of one at its last time.
+fn has_its_repeats(line: &Line, verifier: &Verifier<'_>, start: Time, trace: &Trace) -> bool {
+    let Some(first) = line.statement.anchor else { return line.times == 1 };
+    let kind = discriminant(&trace[first.event - 1].what);
+
+    let mut times_ms = Vec::new();
+    for (at, event) in trace.range(first.event - 1..usize::MAX) {
+        let ns = event.at.since(start).as_nanos() as u64;
+        if ns / 1_000_000 > line.last_ms {
+            break;
+        }
+
+        let anchor = Some(Anchor { event: at + 1, ns, ..first });
+        if discriminant(&event.what) == kind
+            && verifier.holds(&Statement { anchor, ..line.statement.clone() })
+        {
+            times_ms.push(ns / 1_000_000);
+        }
+    }
+    times_ms.len() >= line.times && times_ms.last() == Some(&line.last_ms)
+}
+
 #[test]
 fn each_line_is_an_event_and_each_value_was_in_force() {
     let mut lines = 0;
     let mut settings = 0;
+    let mut repeated = 0;
     let profiles = [Profile::All, Profile::Groups, Profile::Transactions, Profile::Production];
     for (seed, profile) in sample(24, 1..=800).into_iter().zip(profiles.into_iter().cycle()) {
         let scenario = generate::scenario(profile, seed);
         let outcome = run_one(&scenario, 0, seed, RunOptions::default());
         let trace = outcome.all_events();
         assert_eq!(wrong_limit(&scenario.variants[0], &trace), None, "{profile:?} {seed}");
+
+        let verifier = Verifier::new(&scenario.variants[0], &outcome, &trace);
+        let is_counted = |line: &Line| has_its_repeats(line, &verifier, outcome.started_at, &trace);
 
         for figure in WAITS.into_iter().chain(OTHERS) {
             let place = format!("{profile:?} {seed} {figure:?}");
@@ -95,9 +125,15 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
                 lines += 1;
                 settings += usize::from(line.setting.is_some());
             }
+
+            for line in happened.lines.iter().filter(|line| line.times > 1) {
+                assert!(is_counted(line), "{place}: {line:?}");
+                repeated += 1;
+            }
         }
     }
     assert!(lines > 500 && settings > 50, "{lines} lines, {settings} settings");
+    assert!(repeated > 10, "{repeated} repeated lines");
 }
 
 #[test]
