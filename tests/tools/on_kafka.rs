@@ -168,12 +168,18 @@ fn former_differences_are_gone() {
 /// The loss comes from a race, which the same seed need not decide in the same way on both sides.
 #[test]
 #[ignore = "it needs Apache Kafka"]
-fn a_quick_restart_can_lose_all_waiting_records_on_both_sides() {
+fn a_quick_restart_can_lose_the_waiting_records_on_both_sides() {
     let name = "acks-0-quick-restart";
     let (_, runs) = played_runs("kafka", "", &format!("{name} --seeds 3"));
+    assert_eq!(runs.len(), 3, "{runs:?}");
     assert_eq!(runs[0]["verdict"], "as-expected", "{runs:?}");
     assert!(runs.iter().any(|run| run["real"]["verdict"] == "as-expected"), "{runs:?}");
-    assert!(runs.iter().all(|run| has_same_outcome(&run["real"])), "{runs:?}");
+
+    for real in runs.iter().map(|run| &run["real"]) {
+        let has_bug = real["findings"].as_array().unwrap().iter().any(|it| it["class"] == "bug");
+        let is_judged = real["verdict"] == "as-expected" || real["verdict"] == "unexpected";
+        assert!(is_judged && !has_bug && has_same_outcome(real), "{real}");
+    }
 }
 
 #[test]
