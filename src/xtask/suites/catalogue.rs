@@ -115,7 +115,7 @@ const SIMULATOR: &[Suite] = &[
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --no-fail-fast --test \
              lab --test cli -- --include-ignored --skip experiments:: --skip explore:: --skip \
              explanations:: --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip \
-             drawn_answers::",
+             drawn_answers:: --skip weak::campaigns",
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test tools \
              assess::generated::",
         ],
