@@ -81,8 +81,12 @@ impl Reads {
                 && run.read_back.contains(&record)
                 && group.topics.contains(&topic_of(&partition))
             {
-                let until =
+                let moved =
                     moves.get(next).map_or(run.final_read, |(at, _)| run.final_read.min(*at));
+
+                // A commit whose result its member never learns does not count among the moves.
+                let until = group.processed.get(&record).map_or(moved, |done| moved.min(*done));
+                Mark::FinishedByEndedMember.hit_if(until < moved);
                 waits.push((record, written.max(group.started)..until));
             }
         }
