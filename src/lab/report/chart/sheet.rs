@@ -94,9 +94,18 @@ impl Font {
         pieces
     }
 
-    /// Shortens a text to at most `room` pixels.
+    /// Shortens a text to at most `room` pixels. It cuts within a word or a name only if not even
+    /// the first one fits, because "broker 1…" may stand for broker 12.
     pub fn cut(self, text: &str, room: i32) -> String {
-        let shorter = text.char_indices().rev().map(|(end, _)| format!("{}…", &text[..end]));
+        let is_letter = |it: char| it.is_ascii_alphanumeric() || ".-_".contains(it);
+        let is_between_words = |end: &usize| {
+            let (kept, rest) = text.split_at(*end);
+            !(kept.is_empty() || kept.ends_with(is_letter) && rest.starts_with(is_letter))
+        };
+
+        let ends = text.char_indices().rev().map(|(end, _)| end);
+        let ends = ends.clone().filter(is_between_words).chain(ends);
+        let shorter = ends.map(|end| format!("{}…", text[..end].trim_end()));
         std::iter::once(text.to_owned())
             .chain(shorter)
             .find(|text| self.width(text) <= room)
@@ -411,5 +420,25 @@ impl Ranged for Axis {
 impl ValueFormatter<f64> for Axis {
     fn format_ext(&self, value: &f64) -> String {
         (self.label)(*value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PLAIN;
+
+    #[test]
+    fn a_label_is_cut_between_words() {
+        let text = "crash of broker 12 and consumer-10 at metadata.version 4.4";
+        let cuts = (PLAIN.width("crash…")..PLAIN.width(text)).map(|room| PLAIN.cut(text, room));
+        for cut in cuts {
+            let last = cut.trim_end_matches('…').split(' ').next_back().unwrap();
+            assert!(text.split(' ').any(|word| word == last), "{cut}");
+        }
+    }
+
+    #[test]
+    fn a_first_word_that_does_not_fit_keeps_its_start() {
+        assert_eq!(PLAIN.cut("reassignment", PLAIN.width("reass…")), "reass…");
     }
 }
