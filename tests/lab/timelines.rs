@@ -136,6 +136,22 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
     assert!(repeated > 10, "{repeated} repeated lines");
 }
 
+/// The length that the witness of a figure must have. The longest delay may be that of a record
+/// which was never processed. It then waits behind the first such record of its partition, which is
+/// the witness, and may have been sent later.
+fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
+    let value = run.figures.shown(figure);
+    let readings = &run.figures.consumers.partitions;
+    let slowest = readings.iter().find(|reading| reading.processing_delay_ms == value);
+
+    match slowest {
+        Some(reading) if figure == Figure::ProcessingDelay && reading.most_delayed.is_none() => {
+            reading.first_unprocessed.expect("a record was left").lasted.as_millis() as u64
+        }
+        _ => value,
+    }
+}
+
 #[test]
 fn the_witness_of_a_wait_is_as_long_as_its_figure() {
     let mut witnesses = 0;
@@ -157,9 +173,8 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
             }
 
             let length = period.length().as_millis() as u64;
-            let value = run.figures.shown(figure);
-            let place =
-                format!("{profile:?} {seed}: {figure:?} is {value}, and its witness {length}");
+            let value = length_of_witness_ms(&run, figure);
+            let place = format!("{profile:?} {seed}: {figure:?} needs {value}, and has {length}");
             assert!(length.abs_diff(value) <= 1, "{place}");
 
             // The mark of a wait stands at its end, and not at a later event that its story cites.
