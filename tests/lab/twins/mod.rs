@@ -38,6 +38,11 @@ const DIFFERENT: &[(&str, &str, &str)] = &[
         "unrelated",
         "the run ends before the session of the dead member does",
     ),
+    (
+        "power-loss-resets-group",
+        "figure",
+        "the producer waits for the record's partition, while the consumer waits for its commit",
+    ),
 ];
 
 const RETURN_RACES_FENCING: &str = "the brokers return around the end of their sessions, so the \
