@@ -8,7 +8,7 @@ use plotters::style::{Color, RGBAColor};
 use serde_json::json;
 
 use super::{ACCENT, AMBER, Dashboard, Layout};
-use crate::chart::sheet::SMALL;
+use crate::chart::sheet::{Font, SMALL};
 use crate::chart::{INK, MUTED, PAPER};
 
 // These heights are in pixels.
@@ -36,12 +36,15 @@ impl Dashboard<'_> {
         for zone in zones {
             if let Some(name) = &zone[0].zone {
                 let font = SMALL.bold().colored(INK);
-                let name = self.language.say("incident-zone", json!({ "name": name }));
+                let label = self.language.say("incident-zone", json!({ "name": name }));
                 if is_phone {
-                    self.sheet.text((self.margin, top + 8), &font.cut(&name, 300), font);
+                    let label = zone_label(label, name, font, 300);
+                    self.sheet.text((self.margin, top + 8), &label, font);
                 } else {
                     let at = (self.across.start - 90, top + LANE / 2);
-                    self.sheet.text(at, &font.cut(&name, 120), font.right());
+                    // The legend of the panel stands to the left.
+                    let room = (at.0 - self.margin - SMALL.width(&legend) - 8).min(120);
+                    self.sheet.text(at, &zone_label(label, name, font, room), font.right());
                 }
             }
 
@@ -131,5 +134,28 @@ fn color_of(state: &State, servers: usize) -> RGBAColor {
         ACCENT.mix(0.25)
     } else {
         MUTED.mix(0.14)
+    }
+}
+
+/// The `label` of a zone if it fits into `room` pixels, or else its name. A name that is too long
+/// keeps its end, because that is where the zones of a region differ.
+fn zone_label(label: String, name: &str, font: Font, room: i32) -> String {
+    let ends = name.char_indices().map(|(start, _)| format!("…{}", &name[start..]));
+    let mut texts = [label, name.to_owned()].into_iter().chain(ends);
+    texts.find(|text| font.width(text) <= room).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_zones_of_a_region_keep_different_labels() {
+        let label = |name: &str| zone_label(format!("zone {name}"), name, SMALL.bold(), 120);
+        assert_eq!(label("a"), "zone a");
+        assert_eq!(label("ap-southeast-1a"), "ap-southeast-1a");
+
+        let cut = label("northamerica-northeast1-b");
+        assert!(cut.starts_with('…') && cut.ends_with("east1-b"), "{cut}");
     }
 }
