@@ -76,7 +76,7 @@ fn is_recorded(line: &Line, outcome: &RunOutcome, trace: &Trace) -> bool {
 
 /// Whether a line is true of at least as many events as it counts, and of one at its last time.
 fn has_its_repeats(line: &Line, verifier: &Verifier<'_>, start: Time, trace: &Trace) -> bool {
-    let Some(first) = line.statement.anchor else { return line.times == 1 };
+    let Some(first) = line.statement.anchor else { return false };
     let kind = discriminant(&trace[first.event - 1].what);
 
     let mut times_ms = Vec::new();
@@ -137,8 +137,8 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
 }
 
 /// The length that the witness of a figure must have. The longest delay may be that of a record
-/// which was never processed. It then waits behind the first such record of its partition, which is
-/// the witness, and may have been sent later.
+/// which was never processed. The witness is then the unprocessed record with the lowest offset. It
+/// may have been sent later, and its wait begins no earlier than its group.
 fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
     let value = run.figures.shown(figure);
     let readings = &run.figures.consumers.partitions;
@@ -156,6 +156,7 @@ fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
 fn the_witness_of_a_wait_is_as_long_as_its_figure() {
     let mut witnesses = 0;
     let mut marks = 0;
+    let mut shorter = 0;
     for (seed, profile) in sample(24, 1..=600)
         .into_iter()
         .zip([Profile::Groups, Profile::Transactions].into_iter().cycle())
@@ -176,6 +177,8 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
             let value = length_of_witness_ms(&run, figure);
             let place = format!("{profile:?} {seed}: {figure:?} needs {value}, and has {length}");
             assert!(length.abs_diff(value) <= 1, "{place}");
+            assert!(length <= run.figures.shown(figure) + 1, "{place}");
+            shorter += usize::from(length + 1 < run.figures.shown(figure));
 
             // The mark of a wait stands at its end, and not at a later event that its story cites.
             let end_ms = period.until.since(outcome.started_at).as_millis() as u64;
@@ -186,6 +189,7 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
         }
     }
     assert!(witnesses > 30 && marks * 2 > witnesses, "{witnesses} witnesses, {marks} marks");
+    assert!(shorter * 100 <= witnesses, "{shorter} of {witnesses} are shorter than their figure");
 }
 
 #[test]

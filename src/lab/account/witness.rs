@@ -15,7 +15,8 @@ use faultline_world::name::Name;
 use crate::list::{scope_of_reading, without_overlap};
 use crate::{Absence, Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
-/// The figures that are the length of their witness.
+/// The figures that are the length of their witness. Only a record that was never processed has
+/// another one as its witness: the unprocessed record with the lowest offset.
 pub(crate) const WAITS: [Figure; 6] = {
     use Figure::*;
     [WriteOutage, LongestWriteOutage, Stall, ReadDelay, CommitOutage, ProcessingDelay]
