@@ -6,6 +6,7 @@
 
 mod rewrites;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use faultline_fuzz::{reparsed, single};
@@ -40,7 +41,7 @@ const DIFFERENT: &[(&str, &str, &str)] = &[
     ),
     (
         "power-loss-resets-group",
-        "figure",
+        "stall",
         "the producer waits for the record's partition, while the consumer waits for its commit",
     ),
 ];
@@ -99,8 +100,8 @@ impl Played {
 }
 
 /// Asks each figure of a wait about one run, and compares those whose witnesses are the same wait.
-/// Returns `None` if there are no such two.
-fn twin_by_figure(original: &Played) -> Option<Option<String>> {
+/// A stall is the wait of a group, and not that of a record, so its comparisons have their own name.
+fn twins_by_figure(original: &Played) -> BTreeMap<&'static str, Option<String>> {
     use Figure::*;
 
     let mut told = Vec::new();
@@ -125,7 +126,7 @@ fn twin_by_figure(original: &Played) -> Option<Option<String>> {
         }
     }
 
-    let mut result = None;
+    let mut twins = BTreeMap::new();
     for (nth, (figure, partition, period, mode)) in told.iter().enumerate() {
         for (other, other_partition, other_period, other_mode) in &told[..nth] {
             let shared = period.within(*other_period).map(|it| it.length()).unwrap_or_default();
@@ -133,15 +134,16 @@ fn twin_by_figure(original: &Played) -> Option<Option<String>> {
             if partition != other_partition || longer.as_secs() < 1 || shared * 20 < longer * 19 {
                 continue;
             }
+
+            let has_stall = [figure, other].iter().any(|it| matches!(it, Stall | Stalled));
+            let difference = twins.entry(if has_stall { "stall" } else { "figure" }).or_default();
             if mode != other_mode {
-                return Some(Some(format!(
-                    "{figure:?} has {mode:?}, and {other:?} {other_mode:?}"
-                )));
+                *difference =
+                    Some(format!("{figure:?} has {mode:?}, and {other:?} {other_mode:?}"));
             }
-            result = Some(None);
         }
     }
-    result
+    twins
 }
 
 /// Returns each rewrite that applies, with the difference of its twin.
@@ -152,10 +154,7 @@ fn twins_of(file: &Scenario) -> Vec<(&'static str, Option<String>)> {
     }
 
     let original = Played::original(file);
-    let mut twins = Vec::new();
-    if let Some(difference) = twin_by_figure(&original) {
-        twins.push(("figure", difference));
-    }
+    let mut twins = Vec::from_iter(twins_by_figure(&original));
     for (name, rewrite) in REWRITES {
         let rewritten = rewrite(original.scenario.clone(), &original.outcome);
         if let Some(twin) = rewritten.as_ref().and_then(reparsed) {
@@ -190,7 +189,7 @@ fn a_twin_has_the_mode_of_its_original_and_no_further_bug() {
 
     println!("{} twins of {} scenarios", applied.len(), files.len());
     assert!(applied.len() >= 3 * files.len(), "most rewrites should apply");
-    for rewrite in REWRITES.map(|(name, _)| name).into_iter().chain(["figure"]) {
+    for rewrite in REWRITES.map(|(name, _)| name).into_iter().chain(["figure", "stall"]) {
         assert!(applied.contains(&rewrite), "{rewrite} applies to no scenario");
     }
     assert!(surprises.is_empty(), "{}", surprises.join("\n"));
