@@ -132,8 +132,8 @@ faultline_protocol::marks! {
         FollowerCopiesCompactedBatch,
         /// A member finishes a record before the transaction of one that had it earlier.
         LaterDeliveryFinishesFirst,
-        /// A member ends while it commits, and its transaction finishes the record all the same.
-        FinishedByEndedMember,
+        /// A transaction finishes a record, and its member never learns of that.
+        FinishedUnknowingly,
         /// A share group gives one copy of a record up, and processes another.
         ExhaustedDuplicate,
         /// A copy has survived a power loss, which shows only after its replica was removed.

@@ -86,7 +86,7 @@ impl Reads {
 
                 // A commit whose result its member never learns does not count among the moves.
                 let until = group.processed.get(&record).map_or(moved, |done| moved.min(*done));
-                Mark::FinishedByEndedMember.hit_if(until < moved);
+                Mark::FinishedUnknowingly.hit_if(until < moved);
                 waits.push((record, written.max(group.started)..until));
             }
         }
