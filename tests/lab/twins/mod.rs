@@ -100,7 +100,7 @@ impl Played {
 }
 
 /// Asks each figure of a wait about one run, and compares those whose witnesses are the same wait.
-/// A stall is the wait of a group, and not that of a record, so its comparisons have their own name.
+/// A stall is a group's wait, and not a record's, so its comparisons have their own name.
 fn twins_by_figure(original: &Played) -> BTreeMap<&'static str, Option<String>> {
     use Figure::*;
 
