@@ -3,18 +3,19 @@
 
 use std::mem::discriminant;
 
+use faultline_config::ClientProfile;
 use faultline_explain::verify::Verifier;
 use faultline_explain::{LINES_MAX, Line};
 use faultline_fuzz::second_opinion::wrong_limit;
 use faultline_fuzz::{Profile, generate};
 use faultline_judge::RunOutcome;
-use faultline_protocol::observe::Observation;
+use faultline_protocol::observe::{Limit, Observation};
 use faultline_report::{Figure, JudgedRun, Language, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Comparison, Expectation, Scenario, parse};
 use faultline_statement::{Anchor, Fact, Statement};
 use faultline_testkit::sample;
-use faultline_trace::{Trace, TraceKind};
+use faultline_trace::{Trace, TraceEvent, TraceKind};
 use faultline_world::Time;
 
 /// The figures that are the length of one wait.
@@ -190,6 +191,46 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
     }
     assert!(witnesses > 30 && marks * 2 > witnesses, "{witnesses} witnesses, {marks} marks");
     assert!(shorter * 100 <= witnesses, "{shorter} of {witnesses} are shorter than their figure");
+}
+
+/// The producer of a member keeps Java's defaults, whichever library its consumer is.
+#[test]
+fn the_limits_of_a_members_producer_raise_no_alarm_with_any_library() {
+    let mut timeouts = 0;
+    for library in ClientProfile::all().iter().filter(|it| it.has("transactional.id")) {
+        let text = format!(
+            r#"# The requests of a member's producer time out.
+            cluster = {{ brokers = 3 }}
+            topic = [{{ name = "in", replicas = [[2]] }}, {{ name = "out", replicas = [[1]] }}]
+            fault = [{{ at = "8s", do = "isolate", target = "broker(1)", for = "70s" }}]
+
+            [[workload]]
+            kind = "produce"
+            topic = "in"
+            records = 40
+            rate = 2
+
+            [[workload]]
+            kind = "consume"
+            topic = "in"
+            client = "{}"
+            group = "billing"
+            commit = "transaction"
+            output = "out"
+            "#,
+            library.name
+        );
+        let scenario = parse("case", "", &text).unwrap();
+        let trace = run_one(&scenario, 0, 1, RunOptions::default()).all_events();
+        assert_eq!(wrong_limit(&scenario.variants[0], &trace), None, "{}", library.name);
+
+        let is_timeout = |event: &&TraceEvent| {
+            matches!(&event.what, TraceKind::Observed(Observation::Limit(applied))
+                if applied.limit == Limit::RequestTimeout)
+        };
+        timeouts += trace.kept().iter().filter(is_timeout).count();
+    }
+    assert!(timeouts > 0, "no request has timed out");
 }
 
 #[test]
