@@ -28,6 +28,7 @@ const OPEN: &[(&str, Problem)] = &[
     ("open-alarms/marker-after-unregistration", Problem::Alarm("stuck-transaction")),
     ("open-alarms/static-member-loses-assignment", Problem::Alarm("stuck-group")),
     ("open-alarms/torn-logs-of-failed-start", Problem::Alarm("corrupt-copy")),
+    ("open-alarms/unregistered-follower-joins", Problem::Alarm("candidate-completeness")),
     ("open-answers/first-after-bounce", Problem::NoHarm),
     ("open-answers/last-batch-first", Problem::NoHarm),
     ("open-answers/last-commit-fails", Problem::NoHarm),
