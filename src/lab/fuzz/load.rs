@@ -1,7 +1,7 @@
 //! Fits the load of a user's scenario to a search.
 //!
 //! A fault shows its harm only while records arrive, so a short load is extended. A large one makes
-//! every run expensive, so the search plays a [`SmallCopy`] of it.
+//! every run expensive, so the search plays a small copy of it.
 
 use std::time::Duration;
 

@@ -105,7 +105,7 @@ impl Kept {
     }
 }
 
-/// Fails if [`write`] could not write a file whose name is known before the runs.
+/// Fails if [`write()`] could not write a file whose name is known before the runs.
 pub fn check(folder: &OutputFolder, keep: Keep) -> io::Result<()> {
     folder.check(["report.json", "report.html"])?;
     folder.check(optional_files())?;

@@ -217,7 +217,7 @@ pub enum Keep {
     Nothing,
     /// The cluster, the topics and the clients, so that only the faults change.
     Setup,
-    /// That its [defects do the harm](defects_do_the_harm).
+    /// That its defects do the harm, as `defects_do_the_harm` decides.
     Harm,
 }
 
