@@ -138,8 +138,8 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
 }
 
 /// The length that the witness of a figure must have. The longest delay may be that of a record
-/// which was never processed. The witness is then the unprocessed record with the lowest offset. It
-/// may have been sent later, and its wait begins no earlier than its group.
+/// which was never processed. The witness is then the first unprocessed record of its partition.
+/// It may have been sent later, and its wait begins no earlier than its group.
 fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
     let value = run.figures.shown(figure);
     let readings = &run.figures.consumers.partitions;

@@ -16,7 +16,7 @@ use crate::list::{scope_of_reading, without_overlap};
 use crate::{Absence, Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
 /// The figures that are the length of their witness. Only a record that was never processed has
-/// another one as its witness: the unprocessed record with the lowest offset.
+/// another one as its witness: the first unprocessed record of its partition.
 pub(crate) const WAITS: [Figure; 6] = {
     use Figure::*;
     [WriteOutage, LongestWriteOutage, Stall, ReadDelay, CommitOutage, ProcessingDelay]
