@@ -4,7 +4,7 @@ use anyhow::{anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
 use faultline_report::set_options;
 use faultline_scenario::with_overrides;
-use faultline_scenario::{Scenario, Source};
+use faultline_scenario::{Scenario, Source, Variant};
 use itertools::Itertools as _;
 
 use crate::Exit;
@@ -63,6 +63,15 @@ impl Choice {
 
     pub fn variants(&self, scenario: &Scenario) -> anyhow::Result<Vec<usize>> {
         self.among(scenario.variants.iter().map(|variant| variant.label()))
+    }
+
+    /// The chosen variants themselves, each with the scenario. There may be none.
+    pub(crate) fn of<'a>(
+        &self,
+        scenario: &'a Scenario,
+    ) -> impl Iterator<Item = (&'a Scenario, &'a Variant)> {
+        let chosen = scenario.variants.iter().filter(|variant| self.has(&variant.label()));
+        chosen.map(move |variant| (scenario, variant))
     }
 
     /// The only chosen variant.

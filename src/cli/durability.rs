@@ -12,6 +12,7 @@ use faultline_report::folder::OutputFolder;
 use faultline_runner::pool::lock;
 use faultline_scenario::{Shipped, Source};
 
+use super::admission::{admit_whole, consent_option};
 use super::pool;
 use super::{Exit, HumanOrJson, announce_report, folders, inform, interrupt, print, stdout_look};
 
@@ -104,6 +105,10 @@ impl ClusterFiles {
 
 pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let scenario = args.cluster.scenario.as_deref().map(|it| shipped.find(it)).transpose()?;
+    if let Some(source) = &scenario {
+        admit_whole(&source.load()?)?;
+    }
+
     let spinner = pool::spinner("comparing the settings");
     let plan = match Plan::of(&args.cluster.cluster(scenario.as_ref())) {
         Err(PlanError::Files(mistakes)) => return Err(mistakes.into()),
@@ -224,7 +229,7 @@ impl Parts {
 
 /// The command line, with the options that decide the result.
 fn command(args: &DurabilityArgs) -> String {
-    let mut command = format!("faultline durability{}", args.cluster.options());
+    let mut command = format!("faultline durability{}{}", args.cluster.options(), consent_option());
     if args.deep {
         command += " --deep";
     }

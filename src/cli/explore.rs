@@ -20,6 +20,7 @@ use faultline_search_report::explored;
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
+use super::admission::{admit, consent_option};
 use super::shard::{self, Log};
 use super::{
     Choice, Exit, HumanOrJson, RunFormat, inform, interrupt, length, memory, pool, stdout_look,
@@ -121,6 +122,7 @@ impl ExploreArgs {
 
         let mut command =
             format!("faultline explore {}", quote(&self.scenario.display().to_string()));
+        command += consent_option();
         command += &faultline_report::set_options(&self.choice.set);
         for (name, value) in values {
             if !value.is_empty() {
@@ -185,7 +187,7 @@ impl Search {
             seed: self.seed,
             ..faultline_scenario::parse(&self.name, &self.file, &self.text)?
         };
-        super::tools::hand_over_for([&scenario])?;
+        admit(self.variants.iter().map(|index| (&scenario, &scenario.variants[*index])))?;
         if scenario.variants[0].mirror.is_some() {
             bail!("cannot explore {}: the search does not know a second cluster", self.name);
         }
@@ -226,7 +228,7 @@ impl Part {
 pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let source = shipped.find(&args.scenario)?;
     let (text, scenario) = super::choice::read(&source, &args.choice.set)?;
-    super::tools::hand_over_for([&scenario])?;
+    admit(args.choice.of(&scenario))?;
     for note in &scenario.notes {
         inform(&format!("note: {note}"));
     }

@@ -89,7 +89,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
 
     let lesson = Lesson::parse(&name, &text)?;
-    super::tools::hand_over_for([&lesson.scenario])?;
+    super::admission::admit_whole(&lesson.scenario)?;
 
     let course_folder = folders::default_for("lessons");
     let path = match &args.out {

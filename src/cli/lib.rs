@@ -9,6 +9,7 @@
 //! Two programs share this library. `faultline` is little more than [`execute`]. `faultline-tools`
 //! adds the [`tools`].
 
+pub mod admission;
 mod check;
 mod choice;
 mod clients;
@@ -88,6 +89,9 @@ struct Cli {
         value_parser = Language::ALL.map(Language::code)
     )]
     lang: Option<String>,
+    /// Let a scenario start the programs that it names. Read a stranger's file first
+    #[arg(long, global = true, display_order = 899)]
+    allow_commands: bool,
 }
 
 static LANGUAGE: OnceLock<Language> = OnceLock::new();
@@ -333,8 +337,12 @@ pub fn command_line() -> clap::Command {
 /// Parses the arguments, lets `execute` run the command, and reports its error.
 pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     let cli = help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
-    let Cli { command, lang } = cli.unwrap_or_else(|error| help::with_suggestion(error).exit());
+    let Cli { command, lang, allow_commands } =
+        cli.unwrap_or_else(|error| help::with_suggestion(error).exit());
     LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
+    if allow_commands {
+        admission::allow_commands();
+    }
     // A server must return unused memory to the system.
     if !matches!(command, Command::Tool(Tool::Serve(_))) {
         faultline_allocator::keep_memory();

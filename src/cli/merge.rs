@@ -16,6 +16,7 @@ use faultline_search_report::campaign::{FailureReport, Report};
 use faultline_search_report::found;
 use serde::Deserialize;
 
+use super::admission::{admit_whole, consent_option};
 use super::explore::{self, Search};
 use super::fuzz::{exit, incidents, save_example, write_page, write_plain_page};
 use super::{BUILD, Exit, HumanOrJson, announce_report, inform, pool, print};
@@ -125,7 +126,7 @@ fn merge_campaign(
     let out = &args.out();
     let (campaign, blocks) = join_all(args, shards)?;
     if let Some(own) = &campaign.own {
-        super::tools::hand_over_for([&own.scenario()?])?;
+        admit_whole(&own.scenario()?)?;
     }
 
     out.check(["report.json", "report.html", "campaign.svg", "coverage.svg"])?;
@@ -259,7 +260,7 @@ fn write_failure(
 
 /// Returns the command line that gives the same page.
 fn command(args: &MergeArgs) -> String {
-    let mut command = "faultline merge".to_owned();
+    let mut command = format!("faultline merge{}", consent_option());
     for directory in &args.directories {
         command += &format!(" {}", directory.display());
     }

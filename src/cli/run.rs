@@ -27,10 +27,11 @@ use faultline_scenario::{SavedScenario, Scenario, ScenarioError, Shipped};
 use itertools::Itertools as _;
 use tracing::level_filters::LevelFilter;
 
+use super::admission::{admit, consent_option};
 use super::pool::{self, Task};
 use super::{
     Choice, Exit, RunArgs, RunFormat, announce_report, choice, folders, inform, interrupt, length,
-    logging, memory, print, print_errors, stdout_look, stop_on_signal, tools,
+    logging, memory, print, print_errors, stdout_look, stop_on_signal,
 };
 
 pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
@@ -224,7 +225,7 @@ pub fn load(
     }
 
     if loaded.iter().all(Result::is_ok) {
-        tools::hand_over_for(loaded.iter().flatten())?;
+        admit(loaded.iter().flatten().flat_map(|scenario| choice.of(scenario)))?;
     }
 
     let mut noted = BTreeSet::new();
@@ -726,7 +727,8 @@ fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
         (None, seeds) => Text::verbatim(format!("{seeds} seeds, from that of each scenario on")),
     };
     let paths = args.paths.iter().map(|path| path.display()).join(" ");
-    let command = format!("faultline run {paths}{} --seeds {}", args.choice.options(), args.seeds);
+    let options = format!("{}{}", consent_option(), args.choice.options());
+    let command = format!("faultline run {paths}{options} --seeds {}", args.seeds);
 
     let input = Text::verbatim(count(scenarios.len() as u64, "scenario"));
     Origin { input, seeds: Some(seeds), command: Some(command), neighbours: None }

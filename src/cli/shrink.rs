@@ -8,6 +8,7 @@ use clap::Args;
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
 use faultline_fuzz::single;
 use faultline_report::folder::OutputFolder;
+use faultline_report::page::run_command;
 use faultline_report::{Expectations, JudgedRun, SCHEMA, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped, parse_duration};
@@ -60,7 +61,7 @@ struct Report {
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let (_, mut scenario) = super::choice::read(&shipped.find(&args.scenario)?, &args.choice.set)?;
-    super::tools::hand_over_for([&scenario])?;
+    super::admission::admit(args.choice.of(&scenario))?;
     scenario.seed = args.choice.seed.unwrap_or(scenario.seed);
     let out =
         args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
@@ -119,6 +120,7 @@ fn summary(shrunk: &Shrunk, out: &str) -> anyhow::Result<(String, String)> {
         text,
         "  shrunk from {faults_before} to {faults_after} faults in {runs} runs, {seconds:.1} s"
     )?;
-    writeln!(text, "  certificate {certificate}\n  faultline run {out}")?;
+    let command = run_command(out, shrunk.scenario.has_commands());
+    writeln!(text, "  certificate {certificate}\n  {command}")?;
     Ok((text, json))
 }

@@ -29,7 +29,8 @@
 //!   those that fail. [`clusters`], [`loads`] and [`faults`] draw the parts of your own strategy.
 //! - With the feature `serve`, `Server` serves real Kafka clients in a test, on real sockets.
 //! - With the feature `commands`, a scenario can run your unmodified program as a `command`. This
-//!   needs Linux on x86-64, and `faultline-tools` in `PATH`.
+//!   needs Linux on x86-64, and `faultline-tools` in `PATH`. The feature is your consent: with it,
+//!   every scenario that you load may start any program, so load only files that you trust.
 //! - In a build with `--cfg madsim`, `Test` runs your own async code inside the simulation, on
 //!   madsim.
 //!

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use faultline_report::page::run_command;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::ScenarioError;
 
@@ -170,7 +171,8 @@ impl fmt::Debug for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\n{self}")?;
         if let Some(file) = saved::find(self) {
-            writeln!(f, "\n# Reproduce: faultline run {}", file.display())?;
+            let command = run_command(&file.display().to_string(), self.inner.has_commands());
+            writeln!(f, "\n# Reproduce: {command}")?;
         }
         Ok(())
     }

@@ -117,7 +117,7 @@ fn seen(scenario: &Scenario, seed: usize) -> anyhow::Result<Seen> {
     let seen = if is_as_expected { Seen::of_failover(&report) } else { None };
     seen.with_context(|| {
         format!(
-            "`faultline run {} --seed {seed}` fails: {}",
+            "`faultline run {} --allow-commands --seed {seed}` fails: {}",
             scenario.file,
             report.conclusion.problems.join(". ")
         )

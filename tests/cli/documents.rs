@@ -35,7 +35,7 @@ fn documents() -> Vec<(PathBuf, String)> {
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     paths.sort();
     paths.extend(
-        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "tests/README.md"]
+        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"]
             .map(|name| Path::new(ROOT).join(name)),
     );
     paths

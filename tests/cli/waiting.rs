@@ -296,13 +296,24 @@ fn the_output_does_not_depend_on_the_jobs() {
 
 #[test]
 fn a_scenario_beyond_the_memory_gets_a_warning_before_it_starts() {
-    // The late start keeps the run from really taking that memory.
-    let huge = ENDLESS.replace("500000", "1000000000") + "start = '24h'\n";
-    let mut running = Running::start("run own.toml", &huge);
+    // A record takes about 770 bytes. The late start keeps the run from really taking that memory.
+    let first_line = |gigabytes: f64| {
+        let records = (gigabytes * 1e9 / 770.0) as u64;
+        let huge = ENDLESS.replace("500000", &records.to_string()) + "start = '24h'\n";
+        let mut running = Running::start("run own.toml", &huge);
 
-    let mut stderr = String::new();
-    BufReader::new(running.child.stderr.take().unwrap()).read_line(&mut stderr).unwrap();
-    assert!(stderr.contains("warning: a run of own may need about 770."), "{stderr}");
+        let mut line = String::new();
+        BufReader::new(running.child.stderr.take().unwrap()).read_line(&mut line).unwrap();
+        line
+    };
+
+    let refusal = first_line(77_000.0);
+    assert!(refusal.starts_with("error: a run of own may need about 77000."), "{refusal}");
+
+    let (_, of_machine) = refusal.split_once("this machine has ").unwrap();
+    let gigabytes: f64 = of_machine.split(' ').next().unwrap().parse().unwrap();
+    let warning = first_line(1.5 * gigabytes);
+    assert!(warning.starts_with("warning: a run of own may need about"), "{warning}");
 }
 
 #[test]

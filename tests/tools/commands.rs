@@ -19,7 +19,7 @@ fn faultline(directory: &Path, arguments: &[&str]) -> (i32, String) {
 
 /// Returns a directory to work in. On a system that cannot trace programs, it checks the refusal
 /// and returns `None`. Where `CI` is set, as in `.ci/run`, such a system fails the test.
-fn place() -> Option<tempfile::TempDir> {
+pub fn place() -> Option<tempfile::TempDir> {
     let directory = tempfile::tempdir().unwrap();
     let (code, text) = faultline(directory.path(), &["simulate", "--", "true"]);
     let is_refused =
@@ -47,7 +47,8 @@ fn write_scenario(directory: &Path, script: &str, rest: &str) {
 /// Runs a scenario whose application is this script, and returns its log with the report.
 fn scenario(directory: &Path, script: &str, rest: &str) -> (i32, String) {
     write_scenario(directory, script, rest);
-    let (code, text) = faultline(directory, &["run", "job.toml", "--log", "client=info"]);
+    let (code, text) =
+        faultline(directory, &["run", "job.toml", "--allow-commands", "--log", "client=info"]);
     (code, text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
@@ -69,7 +70,8 @@ fn a_mirror_gets_its_properties_and_has_no_figures_unless_it_reads() {
         let text =
             include_str!("../../scenarios/mirror/mirror-crash.toml").replace("[mirror]", &mirror);
         fs::write(here.path().join("job.toml"), text).unwrap();
-        let (code, text) = faultline(here.path(), &["run", "job.toml", "--format", "json"]);
+        let (code, text) =
+            faultline(here.path(), &["run", "job.toml", "--allow-commands", "--format", "json"]);
         assert!(code != 0 && !text.contains("rpo_ms"), "{text}");
         text
     };
@@ -272,7 +274,17 @@ fn a_failure_is_told_before_its_further_runs_and_ctrl_c_keeps_it() {
         let script = "echo row >> rows; for n in $(seq 100); do env true; done; sleep 5";
         write_scenario(here.path(), script, &format!("check = 'wc -l < rows'\n{CRASH}"));
         let mut child = Command::new(FAULTLINE)
-            .args(["run", "job.toml", "--seeds", seeds, "--jobs", "1", "--out", "out"])
+            .args([
+                "run",
+                "job.toml",
+                "--allow-commands",
+                "--seeds",
+                seeds,
+                "--jobs",
+                "1",
+                "--out",
+                "out",
+            ])
             .current_dir(here.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -348,15 +360,15 @@ fn a_report_stores_no_variable_of_a_program_and_replay_takes_them_from_the_file(
     let here = here.path();
     let secrets = "environment = { TOKEN = 'hunter2' }\nlogins = { ann = 'hunter3' }\n";
     write_scenario(here, "sleep ${#TOKEN}", secrets);
-    assert_eq!(faultline(here, &["run", "job.toml", "--out", "out"]).0, 0);
+    assert_eq!(faultline(here, &["run", "job.toml", "--allow-commands", "--out", "out"]).0, 0);
 
     for file in fs::read_dir(here.join("out")).unwrap().flatten() {
         assert!(!fs::read_to_string(file.path()).unwrap().contains("hunter"), "{file:?}");
     }
-    let (code, text) = faultline(here, &["replay", "out"]);
+    let (code, text) = faultline(here, &["replay", "out", "--allow-commands"]);
     assert!(code == 0 && text.contains("TOKEN, ann have the values"), "{text}");
 
     fs::remove_file(here.join("job.toml")).unwrap();
-    let (_, text) = faultline(here, &["replay", "out"]);
+    let (_, text) = faultline(here, &["replay", "out", "--allow-commands"]);
     assert!(text.contains("runs without TOKEN, ann"), "{text}");
 }

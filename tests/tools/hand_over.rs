@@ -30,10 +30,11 @@ fn without_the_second_program_the_testbed_works_and_each_tool_says_what_to_type(
         .unwrap();
     // With both programs, this leaves a report and a shard whose scenario has a command.
     for line in ["run job.toml", "fuzz job.toml --seeds 1 --shard 1/1 --out shards"] {
-        let (code, text) = said(&mut Command::new(FAULTLINE), here, line);
+        let (code, text) = said(Command::new(FAULTLINE).arg("--allow-commands"), here, line);
         assert!(code != Some(2) && !text.contains("faultline-tools"), "{line}: {text}");
     }
-    let run = |line| said(Command::new(&alone).env("PATH", here), here, line);
+    let run =
+        |line| said(Command::new(&alone).env("PATH", here).arg("--allow-commands"), here, line);
     for line in ["run healthy-cluster", "help serve", "assess --help", "completions bash"] {
         assert_eq!(run(line).0, Some(0), "{line}");
     }

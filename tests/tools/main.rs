@@ -4,6 +4,7 @@
 mod agreement;
 mod assess;
 mod commands;
+mod consent;
 mod folders;
 mod hand_over;
 mod on_kafka;

@@ -374,7 +374,7 @@ fn own_cluster(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result
     };
     choice.variants(&whole)?;
     let scenario = own.scenario()?;
-    tools::hand_over_for([&scenario])?;
+    super::admission::admit_whole(&scenario)?;
     if scenario.variants.iter().any(|variant| variant.topics.is_empty()) {
         bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file);
     }

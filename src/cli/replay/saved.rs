@@ -1,7 +1,7 @@
 //! Chooses the runs to repeat, from a `report.json` or from a scenario.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -11,6 +11,7 @@ use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Deserialize;
 
+use crate::admission::{admit, are_commands_allowed};
 use crate::choice::{self, Choice};
 use crate::inform;
 
@@ -33,8 +34,6 @@ pub struct SelectedRun {
 pub struct Input {
     pub scenario: Scenario,
     pub text: String,
-    /// Says where the values come from that the report does not store.
-    note: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -92,11 +91,31 @@ impl SavedReport {
             bail!("{}: the run with seed {} has no digest", place(), run.seed);
         }
 
-        for trace in saved.runs.iter_mut().filter_map(|run| run.trace.as_mut()) {
-            *trace = file.with_file_name(&trace);
+        for run in &mut saved.runs {
+            run.trace = run.trace.take().and_then(|name| trace_beside(&file, &name));
         }
         Ok(saved)
     }
+}
+
+/// The trace that a report names, if it is a file as `--keep trace` leaves it in or below the
+/// report's folder. A stranger's report could name any file, and a difference would then print a
+/// line of it.
+fn trace_beside(report: &Path, relative: &Path) -> Option<PathBuf> {
+    let name = relative.file_name()?.to_str()?;
+    if !name.starts_with("trace") || !name.ends_with(".jsonl") {
+        return None;
+    }
+
+    let mut path = report.parent()?.to_owned();
+    for component in relative.components() {
+        let Component::Normal(step) = component else { return None };
+        path.push(step);
+        if path.symlink_metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
+            return None;
+        }
+    }
+    Some(path)
 }
 
 impl Selection {
@@ -121,9 +140,9 @@ impl Selection {
         }
 
         let (text, scenario) = choice::read(&source, &choice.set)?;
-        crate::tools::hand_over_for([&scenario])?;
+        admit(choice.of(&scenario))?;
         let variants = choice.variants(&scenario)?;
-        let input = Arc::new(Input { scenario, text, note: None });
+        let input = Arc::new(Input { scenario, text });
 
         let mut runs = Vec::new();
         for variant in variants {
@@ -166,7 +185,7 @@ impl Selection {
             of_variant[on_page.unwrap_or(0)].is_shown = true;
         }
 
-        let runs = with_inputs(runs, &scenarios).with_context(|| {
+        let mut runs = with_inputs(runs, &scenarios).with_context(|| {
             let other = version.as_ref().and_then(other_version);
             format!(
                 "{}{}",
@@ -174,9 +193,13 @@ impl Selection {
                 other.map(|text| format!(". {text}")).unwrap_or_default()
             )
         })?;
-        crate::tools::hand_over_for(runs.iter().map(|run| &run.input.scenario))?;
-        for note in runs.iter().filter_map(|run| run.input.note.as_ref()).dedup() {
-            inform(note);
+        admit(runs.iter().map(|run| {
+            let scenario = &run.input.scenario;
+            (scenario, &scenario.variants[run.variant])
+        }))?;
+
+        for saved in &scenarios {
+            restore_withheld(saved, &mut runs);
         }
         Ok(Selection { runs, version })
     }
@@ -238,13 +261,22 @@ fn with_inputs(
 
 fn input_of(saved: &SavedScenario) -> anyhow::Result<Input> {
     // The positions of an error are those of the saved text, and not of the user's file.
-    let mut scenario = saved.parse().map_err(|error| {
+    let scenario = saved.parse().map_err(|error| {
         anyhow::anyhow!("its saved scenario is rejected\n{}", error.render(false, 100))
     })?;
-    if saved.withheld.is_empty() {
-        return Ok(Input { scenario, text: saved.text.clone(), note: None });
+    Ok(Input { scenario, text: saved.text.clone() })
+}
+
+/// Gives the admitted runs of a scenario the values that its report does not store, and says where
+/// they come from. That reads the file which the report names.
+fn restore_withheld(saved: &SavedScenario, runs: &mut [SelectedRun]) {
+    let mut runs = runs.iter_mut().filter(|run| run.saved.file == saved.file).peekable();
+    let Some(first) = runs.peek() else { return };
+    if saved.withheld.is_empty() || !are_commands_allowed() {
+        return;
     }
 
+    let mut scenario = first.input.scenario.clone();
     let missing = saved.restore_withheld(&mut scenario);
     let source = if missing.is_empty() {
         format!("{} have the values that {} has now", saved.withheld.iter().join(", "), saved.file)
@@ -252,7 +284,10 @@ fn input_of(saved: &SavedScenario) -> anyhow::Result<Input> {
         let names = missing.iter().join(", ");
         format!("the program runs without {names}, which {} no longer has", saved.file)
     };
+    inform(&format!("note: {source}. A report stores no variables or logins."));
 
-    let note = format!("note: {source}. A report stores no variables or logins.");
-    Ok(Input { text: render(&scenario, &[]), scenario, note: Some(note) })
+    let input = Arc::new(Input { text: render(&scenario, &[]), scenario });
+    for run in runs {
+        run.input = input.clone();
+    }
 }

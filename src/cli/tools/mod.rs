@@ -17,7 +17,6 @@ use std::{env, io, process};
 
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
-use faultline_scenario::{Scenario, Variant};
 
 use super::BUILD;
 
@@ -49,19 +48,6 @@ pub(crate) fn hand_over() -> anyhow::Error {
         }
         _ => anyhow!("cannot start {}: {error}", path().display()),
     }
-}
-
-/// Hands over if a scenario starts a command, and this program cannot. Call it before anything is
-/// printed or written.
-pub(crate) fn hand_over_for<'a>(
-    scenarios: impl IntoIterator<Item = &'a Scenario>,
-) -> anyhow::Result<()> {
-    let has_commands =
-        scenarios.into_iter().flat_map(|scenario| &scenario.variants).any(Variant::has_commands);
-    if has_commands && !faultline_runner::commands::is_installed() {
-        return Err(hand_over());
-    }
-    Ok(())
 }
 
 /// Fails in the second program if `faultline` has called it, and was built from other sources.

@@ -20,7 +20,7 @@ use faultline_protocol::defect::{Defect, Defects};
 use faultline_runner::interrupt;
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, ScenarioError};
+use faultline_scenario::{Scenario, ScenarioError, consent_option};
 use faultline_trace::outcome::End;
 use faultline_verdict::JudgedRun;
 use serde::{Deserialize, Serialize};
@@ -127,7 +127,8 @@ impl UserScenario {
     fn options(&self) -> String {
         let variant: String =
             self.variant.iter().map(|value| format!(" --variant {value}")).collect();
-        format!(" {}{}{variant}", self.file, self.set_options)
+        let consent = consent_option(self.scenario().is_ok_and(|own| own.has_commands()));
+        format!(" {}{consent}{}{variant}", self.file, self.set_options)
     }
 }
 

@@ -82,13 +82,20 @@ pub fn seeds(first: u64, count: u64) -> Text {
     Text::say("seed-range", json!({ "first": first.to_string(), "last": last.to_string() }))
 }
 
-/// Quotes a word for a shell, if it needs that.
+/// Quotes a word for a shell, if it needs that. The word may come from a stranger's file, and users
+/// paste the commands that we print.
 pub fn quote(word: &str) -> String {
-    if word.contains(|c: char| c.is_whitespace() || c == '\'') {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./=,:+@%".contains(c);
+    if !word.chars().all(is_plain) {
         format!("'{}'", word.replace('\'', r"'\''"))
     } else {
         word.to_owned()
     }
+}
+
+/// The command that runs a saved scenario.
+pub fn run_command(file: &str, has_commands: bool) -> String {
+    format!("faultline run {}{}", quote(file), faultline_scenario::consent_option(has_commands))
 }
 
 /// Escapes a text, and marks its settings and whatever stands in backticks as code.

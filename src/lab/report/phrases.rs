@@ -2,6 +2,7 @@
 
 use faultline_judge::{Damage, Finding};
 use faultline_protocol::defect::{Defect, Release, SEPARATOR};
+use faultline_scenario::consent_option;
 use faultline_verdict::ruling_in;
 use serde_json::json;
 
@@ -31,8 +32,9 @@ pub(crate) fn command_of(run: &JudgedRun) -> Option<String> {
 }
 
 /// The arguments with which a command reads the scenario of a run.
-fn scenario_arguments(run: &JudgedRun) -> String {
-    format!("{}{}", quote(&run.file), set_options(&run.overrides))
+pub(crate) fn scenario_arguments(run: &JudgedRun) -> String {
+    let consent = consent_option(run.has_commands);
+    format!("{}{consent}{}", quote(&run.file), set_options(&run.overrides))
 }
 
 /// The arguments that choose the scenario and the variant of a run.

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::diagnostics::Diagnostics;
 use super::draft::Draft;
 use super::table::{Section, scalar};
-use super::{Role, Variant};
+use super::{Role, Scenario, Variant, Workload};
 
 /// The program of a workload, and how it says what it has processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,11 +38,29 @@ pub struct Service<'a> {
     pub machines: Vec<&'a str>,
 }
 
+/// The option that a printed command line needs for its scenario, after a space. It is empty for a
+/// scenario without commands.
+pub fn consent_option(has_commands: bool) -> &'static str {
+    if has_commands { " --allow-commands" } else { "" }
+}
+
+impl Scenario {
+    /// Whether any variant starts a program of this machine.
+    pub fn has_commands(&self) -> bool {
+        self.variants.iter().any(Variant::has_commands)
+    }
+}
+
 impl Variant {
     /// Whether a run starts a program of this machine, as a workload or as the mirror.
     pub fn has_commands(&self) -> bool {
-        self.has_command_workloads()
-            || self.mirror.as_ref().is_some_and(|mirror| mirror.command.is_some())
+        self.commands().next().is_some()
+    }
+
+    /// Each program of this machine that a run starts.
+    pub fn commands(&self) -> impl Iterator<Item = &Command> {
+        let of_mirror = self.mirror.as_ref().and_then(|mirror| mirror.command.as_ref());
+        self.workloads.iter().filter_map(Workload::command).chain(of_mirror)
     }
 
     /// Whether a workload is a command or a companion.
@@ -176,6 +194,7 @@ pub(super) fn read(
 
     let ca_file = section.text("ca-file", diagnostics);
     if let Some(file) = &ca_file
+        && diagnostics.directory.is_some()
         && !Path::new(&command.directory).join(&file.value).is_file()
     {
         diagnostics
@@ -230,10 +249,13 @@ pub(super) fn launch(
         return None;
     };
 
-    let directory =
+    let mut directory =
         section.text("directory", diagnostics).map_or_else(|| ".".to_owned(), |text| text.value);
-    let directory = diagnostics.directory.join(directory);
-    let directory = std::fs::canonicalize(&directory).unwrap_or(directory).display().to_string();
+    if let Some(of_scenario) = &diagnostics.directory {
+        let path = of_scenario.join(directory);
+        directory = std::fs::canonicalize(&path).unwrap_or(path).display().to_string();
+    }
+
     let environment = pairs(section, "environment", "a variable", diagnostics);
     Some(Command { words, directory, environment, ..Command::default() })
 }

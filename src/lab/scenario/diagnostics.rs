@@ -137,8 +137,11 @@ impl miette::Diagnostic for Located<'_> {
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
     found: Vec<Diagnostic>,
-    /// The directory of the file. Paths in the file are relative to it.
-    pub directory: PathBuf,
+    /// The directory of the file. Paths in the file are relative to it. It is `None` if the reader
+    /// must not look at any path.
+    pub directory: Option<PathBuf>,
+    /// The keys that were suggested for unknown ones, each with the place of its table.
+    pub misspelt: Vec<(Range<usize>, &'static str)>,
     /// Remarks for the user that are not errors.
     pub notes: Vec<String>,
 }
@@ -154,7 +157,7 @@ impl Diagnostics {
 
     pub(super) fn of_file(file: &Path) -> Diagnostics {
         let directory = file.parent().map_or_else(PathBuf::new, Path::to_owned);
-        Diagnostics { directory, ..Diagnostics::default() }
+        Diagnostics { directory: Some(directory), ..Diagnostics::default() }
     }
 
     /// Reports an error at these bytes of the file. The caller may add a help to the result.

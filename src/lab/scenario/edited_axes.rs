@@ -11,23 +11,22 @@ use crate::draft::AxisDraft;
 use crate::edit::Edit;
 use crate::overrides::{Refusal, claim_and_body, with_settings};
 use crate::table::{Section, Spanned};
-use crate::{Scenario, ScenarioError, Variant};
+use crate::{Origin, Scenario, ScenarioError, Variant};
 
 /// One value of each edited axis.
 type Point<'a> = [(&'a AxisDraft, &'a Spanned<String>)];
 
 /// `root` is the user's text, and `axes` are its edited axes.
 pub(crate) fn read(
-    name: &str,
-    file: &str,
+    origin: Origin<'_>,
     root: &Section<'_>,
     axes: &[AxisDraft],
 ) -> Result<Scenario, ScenarioError> {
     let values = axes.iter().map(|axis| axis.values.iter().map(move |value| (axis, value)));
     let mut parts = Vec::new();
     for point in values.multi_cartesian_product() {
-        let part = read_at(name, file, root.file(), &point);
-        parts.push(part.map_err(|refusal| error_of(&refusal, name, file, root, &point))?);
+        let part = read_at(origin, root.file(), &point);
+        parts.push(part.map_err(|refusal| error_of(&refusal, origin, root, &point))?);
     }
 
     let mut scenario = parts.remove(0);
@@ -58,7 +57,7 @@ pub(crate) fn read(
 }
 
 /// Returns the scenario with only the variants that have these values.
-fn read_at(name: &str, file: &str, text: &str, point: &Point<'_>) -> Result<Scenario, Refusal> {
+fn read_at(origin: Origin<'_>, text: &str, point: &Point<'_>) -> Result<Scenario, Refusal> {
     // An edit would change the axis of its key, so the matrix is away meanwhile.
     let (claim, mut document) = claim_and_body(text)?;
     let matrix = document.insert("matrix", table()).expect("the axes come from the matrix");
@@ -68,8 +67,8 @@ fn read_at(name: &str, file: &str, text: &str, point: &Point<'_>) -> Result<Scen
     let read = |mut changed: DocumentMut, _: &[&Edit]| {
         changed.insert("matrix", matrix.clone());
         let text = format!("{claim}{changed}");
-        let document = crate::parse_toml(file, &text)?;
-        let scenario = crate::read(name, file, &crate::root_of(&document, &text), &pins)?;
+        let document = crate::parse_toml(origin.file, &text)?;
+        let scenario = crate::read(origin, &crate::root_of(&document, &text), &pins)?;
         Ok((text.clone(), scenario))
     };
 
@@ -86,13 +85,12 @@ fn settings_of(point: &Point<'_>) -> Vec<String> {
 /// Points at the user's text. A mistake that it has without the edits keeps its own place.
 fn error_of(
     refusal: &Refusal,
-    name: &str,
-    file: &str,
+    origin: Origin<'_>,
     root: &Section<'_>,
     point: &Point<'_>,
 ) -> ScenarioError {
     if let Refusal::Text(edited) = refusal
-        && let Err(mut own) = crate::read(name, file, root, &[])
+        && let Err(mut own) = crate::read(origin, root, &[])
     {
         let remains = |message: &String| edited.diagnostics.iter().any(|it| it.message == *message);
         own.diagnostics.retain(|mistake| remains(&mistake.message));
@@ -102,7 +100,7 @@ fn error_of(
     }
 
     // If no value fails alone, the first one stands for their combination.
-    let fails_alone = |pin| read_at(name, file, root.file(), &[pin]).err();
+    let fails_alone = |pin| read_at(origin, root.file(), &[pin]).err();
     let alone = point.iter().find_map(|pin| Some((pin, fails_alone(*pin)?)));
     let (point, refusal) = match &alone {
         Some((pin, own)) if own.without_lines() == refusal.without_lines() => {
@@ -114,5 +112,5 @@ fn error_of(
     let mut diagnostics = Diagnostics::default();
     let message = format!("the variant {} is not possible", settings_of(point).join(","));
     diagnostics.add(&point[0].1.span, message).help(refusal.without_lines());
-    diagnostics.into_error(file, root.file())
+    diagnostics.into_error(origin.file, root.file())
 }

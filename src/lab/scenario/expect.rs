@@ -27,11 +27,14 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Vec<ExpectDraft> {
     let Some(section) = root.table("expect", "[expect]", diagnostics) else { return Vec::new() };
-    section
-        .entries()
-        .iter()
-        .flat_map(|entry| selected(entry, draft, axes, root.file(), diagnostics))
-        .collect()
+
+    let mut drafts = Vec::new();
+    for entry in section.entries() {
+        if !section.report_top_key(&entry.key.value, diagnostics) {
+            drafts.extend(selected(&entry, draft, axes, root.file(), diagnostics));
+        }
+    }
+    drafts
 }
 
 /// Reads one line of `[expect]`, such as `"acks=all" = { lost = 0 }`.

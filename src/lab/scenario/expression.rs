@@ -84,9 +84,14 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
         }
     };
 
-    decimal(number, unit_ns)
-        .map(Duration::from_nanos)
-        .ok_or_else(|| ParseError::new(all, format!("`{text}` is not a duration")).help(example))
+    if let Some(nanos) = decimal(number, unit_ns) {
+        return Ok(Duration::from_nanos(nanos));
+    }
+    if number.parse::<f64>().is_ok_and(|number| number * unit_ns as f64 >= u64::MAX as f64) {
+        let help = "the simulated clock ends after 584 years";
+        return Err(ParseError::new(all, format!("`{text}` is too long")).help(help));
+    }
+    Err(ParseError::new(all, format!("`{text}` is not a duration")).help(example))
 }
 
 /// Parses a signed duration, such as `-720h` or `5m`, into whole milliseconds.
@@ -280,6 +285,14 @@ pub(super) fn nothing_after(text: &str, end: usize) -> Result<(), ParseError> {
 
 /// Parses a condition such as `acked(orders) >= 200`, `isr(orders-0) == [1]` or `fault(2).ended`.
 pub(super) fn condition(text: &str) -> Result<Condition, ParseError> {
+    for connective in [" and ", " or ", "&&", "||"] {
+        if let Some(at) = text.find(connective) {
+            let help = "keep the one that comes true last. `after` adds a delay to it";
+            let error = ParseError::new(at..text.len(), "a fault waits for only one condition");
+            return Err(error.help(help));
+        }
+    }
+
     let term = term(text)?;
     let end = term.at.end;
     match term.name {
@@ -622,7 +635,7 @@ mod tests {
             (".5s", "`.5s` is not a duration"),
             ("1.s", "`1.s` is not a duration"),
             ("0.0001us", "`0.0001us` is not a duration"),
-            ("99999999999h", "`99999999999h` is not a duration"),
+            ("99999999999h", "`99999999999h` is too long"),
         ] {
             assert_eq!(duration(text).unwrap_err().message, message, "{text}");
         }

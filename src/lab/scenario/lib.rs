@@ -59,9 +59,11 @@ use std::path::{Path, PathBuf};
 
 pub use application::{ErrorHandling, OnError, OnSendError, RESTART_DELAY, Resumption};
 pub use catalogue::{METRICS, Metric, MetricKind, TARGET_METRICS, TOPIC_METRICS, metric};
-pub use command::{Command, Service, is_changelog_topic, is_private_topic, name_of_command};
-use diagnostics::Diagnostics;
+pub use command::{
+    Command, Service, consent_option, is_changelog_topic, is_private_topic, name_of_command,
+};
 pub use diagnostics::{Diagnostic, ScenarioError};
+use diagnostics::{Diagnostics, line_and_column};
 pub use faults::disk::DiskAction;
 pub use faults::{
     Action, AdminAction, ClockAction, Cycle, FaultKind, Link, Machines, Messages, NetworkAction,
@@ -131,16 +133,29 @@ pub fn label_has(label: &str, wanted: &str) -> bool {
 /// # Errors
 /// The text is not TOML, or is not a valid scenario. The error lists all mistakes.
 pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    let document = parse_toml(file, text)?;
+    parse_from(Origin { name, file, may_open_files: true }, text)
+}
+
+/// Where the text of a scenario comes from.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    name: &'a str,
+    file: &'a str,
+    /// Whether the reader may look at the paths that the text names.
+    may_open_files: bool,
+}
+
+fn parse_from(origin: Origin<'_>, text: &str) -> Result<Scenario, ScenarioError> {
+    let document = parse_toml(origin.file, text)?;
     let root = root_of(&document, text);
 
     // `read` reports the mistakes of the matrix.
     let mut axes = draft::axes(&root, &mut Diagnostics::default());
     axes.retain(|axis| draft::is_edited_axis(&axis.name.value));
     if axes.is_empty() {
-        return read(name, file, &root, &[]);
+        return read(origin, &root, &[]);
     }
-    edited_axes::read(name, file, &root, &axes)
+    edited_axes::read(origin, &root, &axes)
 }
 
 fn root_of<'a>(document: &'a Document<&str>, text: &'a str) -> Section<'a> {
@@ -150,12 +165,13 @@ fn root_of<'a>(document: &'a Document<&str>, text: &'a str) -> Section<'a> {
 
 /// Reads the variants in which the axes of `pins` have these values.
 fn read(
-    name: &str,
-    file: &str,
+    origin: Origin<'_>,
     root: &Section<'_>,
     pins: &[(String, String)],
 ) -> Result<Scenario, ScenarioError> {
-    let mut diagnostics = Diagnostics::of_file(Path::new(file));
+    let Origin { name, file, may_open_files } = origin;
+    let mut diagnostics =
+        if may_open_files { Diagnostics::of_file(Path::new(file)) } else { Diagnostics::default() };
     let draft = draft::read(root, &mut diagnostics);
     resolve::check_axes(&draft, &mut diagnostics);
     let axes = resolve::axes(&draft);
@@ -223,13 +239,29 @@ pub fn parse_faults(
 
 fn parse_toml<'a>(file: &str, text: &'a str) -> Result<Document<&'a str>, ScenarioError> {
     Document::parse(text).map_err(|error| {
+        let span = error.span().unwrap_or(0..0);
+        let (line, _) = line_and_column(text, span.start);
+        let line = text.lines().nth(line - 1).unwrap_or_default();
+
         let mut diagnostics = Diagnostics::default();
-        diagnostics.add(
-            &error.span().unwrap_or(0..0),
-            format!("this is not TOML: {}", error.message().trim_end()),
-        );
+        let reason = foreign_syntax(line).unwrap_or(error.message().trim_end());
+        diagnostics.add(&span, format!("this is not TOML: {reason}"));
         diagnostics.into_error(file, text)
     })
+}
+
+/// Recognizes habits from other languages and from word processors in a line that is not TOML. The
+/// parser's own message would send the reader elsewhere.
+fn foreign_syntax(line: &str) -> Option<&'static str> {
+    let outside_strings = line.split(['"', '\'']).step_by(2).collect::<String>();
+    let code = outside_strings.split('#').next().unwrap_or_default();
+    if code.contains(['“', '”', '‘', '’']) {
+        Some("a string needs straight quotes (\"), and these are curly")
+    } else if code.replace("://", "").contains("//") {
+        Some("a comment begins with `#`, and not with `//`")
+    } else {
+        None
+    }
 }
 
 /// Parses a duration as scenario files write it: `2s`, `500ms`. The error says what is wrong.

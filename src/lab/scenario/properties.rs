@@ -1,6 +1,8 @@
 //! Reads the Kafka configuration file that a scenario names with `properties =
 //! "server.properties"`.
 
+use std::path::Path;
+
 use faultline_config::{ClientProfile, Scope};
 
 use super::diagnostics::Diagnostics;
@@ -20,17 +22,9 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Vec<Setting> {
     let Some(name) = section.text("properties", diagnostics) else { return Vec::new() };
-    let path = diagnostics.directory.join(&name.value);
-    let text = match text_of(&path) {
-        Ok(text) => text,
-        Err(error) => {
-            diagnostics
-                .add(&name.span, format!("{} cannot be read: {error}", path.display()))
-                .help("the path is relative to the scenario file");
-            return Vec::new();
-        }
-    };
+    let Some(text) = text_of(&name, diagnostics) else { return Vec::new() };
 
+    let path = Path::new(&name.value);
     let place = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
     let mut sorter = Sorter::default();
     let mut notes = Vec::new();
@@ -87,13 +81,13 @@ fn is_combined(entries: &[settings::Property]) -> bool {
     roles.contains("broker") && roles.contains("controller")
 }
 
-/// Returns the entries of the file that `properties` names. [`read`] reports what is wrong with it.
+/// Returns the entries of the file that `properties` names. [`read`] reports its mistakes.
 fn entries(
     section: &Section<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<Vec<settings::Property>> {
     let name = section.text("properties", diagnostics)?;
-    settings::parse(&text_of(&diagnostics.directory.join(&name.value)).ok()?).ok()
+    settings::parse(&text_of(&name, diagnostics)?).ok()
 }
 
 /// Returns the library other than Java's whose keys that file has.
@@ -115,9 +109,27 @@ pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> 
     Some(count.clamp(1, 16) as u32)
 }
 
-/// Reads a file that a scenario names. The scenario may come from a link, and name a device or a
-/// huge file.
-pub(crate) fn text_of(path: &std::path::Path) -> std::io::Result<String> {
+/// Reads the file that a scenario names, or reports why that is impossible.
+pub(crate) fn text_of(name: &Text, diagnostics: &mut Diagnostics) -> Option<String> {
+    let Some(directory) = &diagnostics.directory else {
+        diagnostics.add(&name.span, "the scenario of a report must not name another file");
+        return None;
+    };
+
+    let path = directory.join(&name.value);
+    match read_small_file(&path) {
+        Ok(text) => Some(text),
+        Err(error) => {
+            diagnostics
+                .add(&name.span, format!("{} cannot be read: {error}", path.display()))
+                .help("the path is relative to the scenario file");
+            None
+        }
+    }
+}
+
+/// The scenario may come from a link, and name a device or a huge file.
+fn read_small_file(path: &Path) -> std::io::Result<String> {
     const BYTES_MAX: u64 = 4 << 20;
     let file = std::fs::metadata(path)?;
     if !file.is_file() || file.len() > BYTES_MAX {

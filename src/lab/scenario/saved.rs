@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use toml_edit::visit::{Visit, visit_table_like_kv};
 use toml_edit::{DocumentMut, Item};
 
-use crate::{Command, Role, Scenario, ScenarioError, Variant, load, parse, render};
+use crate::{Command, Origin, Role, Scenario, ScenarioError, Variant, load, parse_from, render};
 
 /// A scenario that needs no other file, except a user's program. It has no secret.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub struct SavedScenario {
 impl SavedScenario {
     /// Keeps the `text` from which the scenario was read, if that stands alone and has no command.
     pub fn of(scenario: &Scenario, text: &str) -> SavedScenario {
-        if scenario.variants.iter().any(Variant::has_commands) || names_properties_file(text) {
+        if scenario.has_commands() || names_properties_file(text) {
             return SavedScenario::rendered(scenario);
         }
 
@@ -51,16 +51,19 @@ impl SavedScenario {
         SavedScenario { name: public.name, file: public.file, text, withheld }
     }
 
-    /// Reads the scenario. Its commands lack all that was withheld.
+    /// Reads the scenario, and looks at no path that it names, because a report may be a
+    /// stranger's. Its commands lack all that was withheld.
     ///
     /// # Errors
     /// This version rejects the text.
     pub fn parse(&self) -> Result<Scenario, ScenarioError> {
-        parse(&self.name, &self.file, &self.text)
+        let origin = Origin { name: &self.name, file: &self.file, may_open_files: false };
+        parse_from(origin, &self.text)
     }
 
     /// Gives the commands of the parsed `scenario` the withheld values, as its file has them now.
-    /// Returns the names that are still missing.
+    /// Returns the names that are still missing. This opens the path that the report names, so it
+    /// needs the same consent as the commands.
     pub fn restore_withheld(&self, scenario: &mut Scenario) -> BTreeSet<String> {
         let mut missing = self.withheld.clone();
         if missing.is_empty() {
@@ -100,7 +103,7 @@ fn commands_of(variant: &mut Variant) -> Vec<(Option<String>, &mut Command)> {
     commands
 }
 
-/// Whether any table has the key `properties`.
+/// Whether any table has the key `properties`, or the matrix has such an axis.
 fn names_properties_file(text: &str) -> bool {
     struct Search {
         has_found: bool,
@@ -108,7 +111,7 @@ fn names_properties_file(text: &str) -> bool {
 
     impl<'a> Visit<'a> for Search {
         fn visit_table_like_kv(&mut self, key: &'a str, item: &'a Item) {
-            self.has_found |= key == "properties";
+            self.has_found |= key.rsplit('.').next() == Some("properties");
             visit_table_like_kv(self, key, item);
         }
     }

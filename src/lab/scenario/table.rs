@@ -12,6 +12,9 @@ use super::expression::{self, ParseError};
 use super::quantity;
 use super::vocabulary::names;
 
+/// The keys at the top of a file that are no tables.
+const TOP_VALUES: [&str; 3] = ["duration", "seed", "calm"];
+
 type Parse<T> = fn(&str) -> Result<T, ParseError>;
 
 /// A value and its place in the file.
@@ -99,6 +102,16 @@ impl<'a> Section<'a> {
             }
 
             let span = self.key_span(name, item);
+            if name == "duration" && known.contains(&"for") {
+                let help = "write `for` to say how long it lasts. The `duration` of the whole run \
+                            belongs at the top of the file";
+                diagnostics.add(&span, format!("unknown key `{name}` in {}", self.what)).help(help);
+                continue;
+            }
+            if self.report_top_key(name, diagnostics) {
+                continue;
+            }
+
             let whole_name = dotted_name(name, item);
             if known.contains(&"config") && !faultline_config::scopes_of(&whole_name).is_empty() {
                 diagnostics
@@ -114,8 +127,25 @@ impl<'a> Section<'a> {
                 diagnostics
                     .add(&span, format!("unknown key `{name}` in {}", self.what))
                     .suggest(name, known.iter().copied());
+                if let Some(meant) = faultline_config::nearest(name, known.iter().copied()) {
+                    diagnostics.misspelt.push((self.span.clone(), meant));
+                }
             }
         }
+    }
+
+    /// Reports `name` if it is a plain key of the file's top, and returns whether it did. Such a
+    /// key lands in the last table if it is added at the end of a file.
+    pub(super) fn report_top_key(&self, name: &str, diagnostics: &mut Diagnostics) -> bool {
+        let is_misplaced = TOP_VALUES.contains(&name) && !self.is_table(name);
+        if is_misplaced {
+            diagnostics
+                .add(&self.span_of(name), format!("`{name}` is no key of {}", self.what))
+                .help(
+                    "move it to the top of the file, because a key belongs to the table above it",
+                );
+        }
+        is_misplaced
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -141,8 +171,13 @@ impl<'a> Section<'a> {
         self.has(name)
     }
 
-    /// Reports that `name` is absent, with an example of what to write.
+    /// Reports that `name` is absent, with an example of what to write. A misspelt key is one
+    /// mistake, which has been reported already.
     pub(super) fn missing(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) {
+        if diagnostics.misspelt.iter().any(|(table, key)| *table == self.span && *key == name) {
+            return;
+        }
+
         diagnostics
             .add(&self.span, format!("`{name}` is missing in {}", self.what))
             .help(format!("write `{example}`"));

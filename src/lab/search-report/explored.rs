@@ -6,7 +6,7 @@ use std::path::Path;
 use faultline_explore::{Explored, Witness};
 use faultline_report::files::{self, Keep, Kept};
 use faultline_report::folder::OutputFolder;
-use faultline_report::page::{Packing, quote};
+use faultline_report::page::{Packing, run_command};
 use faultline_report::{Look, wrap};
 use faultline_scenario::SavedScenario;
 use itertools::Itertools as _;
@@ -22,7 +22,8 @@ pub fn text(explored: &Explored, look: Look) -> String {
         for (_, line) in &witness.faults {
             wrap(&mut text, line, "  - ", look);
         }
-        text += &format!("    faultline run {}\n", quote(&witness.file));
+        let has_commands = witness.parsed().is_ok_and(|scenario| scenario.has_commands());
+        text += &format!("    {}\n", run_command(&witness.file, has_commands));
     }
     text
 }

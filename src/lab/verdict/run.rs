@@ -24,6 +24,8 @@ pub struct JudgedRun {
     pub scenario: String,
     /// It is empty for a generated scenario.
     pub file: String,
+    /// Its scenario starts a program of this machine.
+    pub has_commands: bool,
     /// The values of `--set`, which have changed what `file` says.
     pub overrides: Vec<String>,
     /// What `replay` needs of the scenario. The command that saves this run provides it.
@@ -190,6 +192,7 @@ fn judge(
     let mut judged = JudgedRun {
         scenario: scenario.name.clone(),
         file: scenario.file.clone(),
+        has_commands: variant.has_commands(),
         overrides: Vec::new(),
         saved: None,
         shipped_in: None,

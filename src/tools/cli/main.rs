@@ -15,6 +15,7 @@ mod topics;
 
 use std::process::ExitCode;
 
+use faultline_cli::admission::are_commands_allowed;
 use faultline_cli::tools::{Tool, check_caller};
 use faultline_cli::{Command, Exit, complain, merge};
 
@@ -25,11 +26,16 @@ fn main() -> ExitCode {
         complain(&error.to_string());
         return ExitCode::from(Exit::Usage as u8);
     }
-    faultline_services::install();
     faultline_cli::main(execute)
 }
 
 fn execute(command: Command) -> anyhow::Result<Exit> {
+    // These two run only what their own command line names.
+    let names_its_programs = matches!(command, Command::Tool(Tool::Test(_) | Tool::Simulate(_)));
+    if names_its_programs || are_commands_allowed() {
+        faultline_services::install();
+    }
+
     match command {
         Command::Tool(Tool::Test(args)) => test::test(&args),
         Command::Tool(Tool::Simulate(args)) => simulate::simulate(&args),

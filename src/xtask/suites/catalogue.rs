@@ -425,8 +425,9 @@ const KAFKA: &[Suite] = &[
         needs: &["mvn"],
         steps: &[
             "tests/suites/kafka/mirror/mirror-maker install",
-            "$FAULTLINE run tests/suites/kafka/mirror/crash.toml --out target/kafka-mirror/reports",
-            "$FAULTLINE run tests/suites/kafka/mirror/large-records.toml --out \
+            "$FAULTLINE run tests/suites/kafka/mirror/crash.toml --allow-commands --out \
+             target/kafka-mirror/reports",
+            "$FAULTLINE run tests/suites/kafka/mirror/large-records.toml --allow-commands --out \
              target/kafka-mirror/reports",
             "$XTASK mirror",
         ],

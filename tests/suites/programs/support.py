@@ -23,6 +23,9 @@ WITH_HTTP_SERVER = [
 
 def faultline(code, *arguments, **process_options):
     command = [FAULTLINE, *map(str, arguments)]
+    # `test` must work without the option, because its own command line names the program.
+    if arguments[0] != "test":
+        command.insert(1, "--allow-commands")
     done = subprocess.run(command, capture_output=True, text=True, check=False, **process_options)
 
     output = f"{done.stdout[-5000:]}{done.stderr}"

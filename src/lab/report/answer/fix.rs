@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::verdict::{found, in_unit, limit_of, name_of};
 use crate::page::quote;
-use crate::phrases::{run_arguments, set_options};
+use crate::phrases::{run_arguments, scenario_arguments, set_options};
 use crate::{Check, Figure, Goal, Harm, JudgedRun, Language, Remedy, RemedyKind, TriedChange};
 
 /// The file of a report that has the scenario with the change of the answer,
@@ -266,7 +266,7 @@ pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> 
 
 /// The command that runs a remedy at full size, if options can make its change.
 fn confirming(run: &JudgedRun, remedy: &Remedy) -> Option<String> {
-    let file = format!("{}{}", quote(&run.file), set_options(&run.overrides));
+    let file = scenario_arguments(run);
     Some(format!("faultline run {file} {} --seed {}", options_of(remedy)?, run.seed))
 }
 

@@ -142,8 +142,9 @@ keys! {
     /// Poisson process)
     "arrivals" for Producers: Words(|| names(ARRIVALS)), Is("even"), like "random"
         => |client| name_of(ARRIVALS, &client.load()?.random_arrivals);
-    /// size of a record's value, at least 16, because every value contains its unique number
-    "value-bytes" for Producers: Integer(16, i32::MAX as i64), Is("100"), like 100
+    /// size of a record's value, up to 256 MiB. It is at least 16, because every value contains its
+    /// unique number
+    "value-bytes" for Producers: Integer(16, 256 << 20), Is("100"), like 100
         => |client| client.load()?.value_bytes;
     /// number of different keys, used in turn; a compacted topic needs them
     "keys" for Producers: at_least(1), Means("records without key"), like 10
@@ -280,7 +281,8 @@ keys! {
     /// ([library.md](../guides/library.md))
     "program": Text, Means("none"), like "invoices" => |client| client.workload.program();
     /// a program and its arguments. It runs unmodified on simulated time
-    /// ([your-program.md](../guides/your-program.md)), and `program` names its machine
+    /// ([your-program.md](../guides/your-program.md)), and only with `--allow-commands`. `program`
+    /// names its machine
     "command" for Commands: Custom(|| json!({
         "type": "array",
         "items": {"type": "string"},

@@ -16,6 +16,9 @@ pub(crate) fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<Axi
     let mut axes: Vec<AxisDraft> = Vec::new();
     for entry in matrix.entries() {
         let name = &entry.key.value;
+        if !entry.item.is_array() && matrix.report_top_key(name, diagnostics) {
+            continue;
+        }
         if is_edited_axis(name) && targets_of(name).is_empty() && !is_tolerance(name) {
             report_unknown_axis(&entry.key, diagnostics);
             continue;

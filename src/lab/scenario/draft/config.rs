@@ -25,6 +25,10 @@ pub(crate) fn settings(
 
     let mut settings: Vec<Setting> = Vec::new();
     for entry in table.entries() {
+        if table.report_top_key(&entry.key.value, diagnostics) {
+            continue;
+        }
+
         let is_of_writer = section.has("output") && entry.key.value == Membership::TIMEOUT_KEY;
         let owner = if is_of_writer { Scope::Producer } else { scope };
         let Some(new) = setting(entry.key, entry.item.as_value(), owner, diagnostics) else {

@@ -29,18 +29,8 @@ pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut
 
         let (scope, earlier_clients) = match kind.value.as_str() {
             "produce" => (Scope::Producer, &mut producers),
-            "consume" => (Scope::Consumer, &mut consumers),
-            "share" => {
-                section.require("group", "\"jobs\"", diagnostics);
-                (Scope::Consumer, &mut consumers)
-            }
-            // These take a number among the consumers, although they have names of their own.
-            "application" | "companion" => {
-                if !section.has("program") || kind.value == "companion" {
-                    section.require("command", "[\"python\", \"billing.py\"]", diagnostics);
-                }
-                (Scope::Consumer, &mut consumers)
-            }
+            // The last two take a number among the consumers, although they have their own names.
+            "consume" | "share" | "application" | "companion" => (Scope::Consumer, &mut consumers),
             other => {
                 diagnostics
                     .add(&kind.span, format!("unknown kind of workload `{other}`"))
@@ -57,6 +47,12 @@ pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut
             &Vec::from_iter(workload_keys(&kind.value).map(|key| key.name).chain(former)),
             diagnostics,
         );
+        if kind.value == "share" {
+            section.require("group", "\"jobs\"", diagnostics);
+        }
+        if kind.value == "companion" || (kind.value == "application" && !section.has("program")) {
+            section.require("command", "[\"python\", \"billing.py\"]", diagnostics);
+        }
 
         let program = program(section, draft, diagnostics);
         let (name, command) = match command::read(section, program.as_deref(), draft, diagnostics) {

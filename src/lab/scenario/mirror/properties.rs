@@ -68,9 +68,8 @@ pub fn read(
     diagnostics: &mut Diagnostics,
 ) -> BTreeMap<String, String> {
     let Some(name) = section.text("properties", diagnostics) else { return BTreeMap::new() };
-    let text = crate::properties::text_of(&diagnostics.directory.join(&name.value))
-        .map_err(|error| error.to_string());
-    match text.and_then(|text| flow(&text, source, target)) {
+    let Some(text) = crate::properties::text_of(&name, diagnostics) else { return BTreeMap::new() };
+    match flow(&text, source, target) {
         Ok((settings, others)) => {
             if !others.is_empty() {
                 let note = format!("{}: not simulated: {}", name.value, others.join(", "));

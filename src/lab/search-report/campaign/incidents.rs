@@ -287,6 +287,7 @@ impl FailureReport {
             seed: case.scenario.seed,
             seeds: Vec::new(),
             runs: 0,
+            has_commands: case.scenario.has_commands(),
             command,
             scenario: None,
             page: None,

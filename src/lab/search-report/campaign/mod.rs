@@ -137,6 +137,9 @@ pub struct FailureReport {
     seeds: Vec<u64>,
     /// Runs that failed like this.
     runs: usize,
+    /// Its scenario starts a program of this machine.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_commands: bool,
     /// The command that reruns the lowest seed.
     command: String,
     /// The file that shows it; `null` if it was not shrunk.
@@ -192,10 +195,10 @@ fn save_run<E>(
     let own = campaign.own.as_ref().expect("the campaign has a user's scenario");
     let name = Path::new(&own.file).file_stem().unwrap_or_default().to_string_lossy();
     let title = format!("The scenario {name} under the faults of seed {seed}.");
-    let text = render(&Scenario { title, ..campaign.saved_scenario(seed) }, &[]);
+    let scenario = Scenario { title, ..campaign.saved_scenario(seed) };
 
-    let path = save(&format!("{name}-seed-{seed}.toml"), &text)?;
-    Ok(format!("faultline run {}", page::quote(&path.display().to_string())))
+    let path = save(&format!("{name}-seed-{seed}.toml"), &render(&scenario, &[]))?;
+    Ok(page::run_command(&path.display().to_string(), scenario.has_commands()))
 }
 
 impl KnownReport {
@@ -242,6 +245,7 @@ impl FailureReport {
             seed: found.seed(),
             seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
             runs: found.seeds.len(),
+            has_commands: scenario.has_commands(),
             command: Campaign { first_seed: found.seed(), seeds: 1, ..campaign.clone() }.command(),
             scenario: None,
             page: None,
@@ -293,7 +297,7 @@ impl FailureReport {
                 let what =
                     if self.values.is_empty() { &self.signature } else { &list(&self.values) };
                 wrap(text, &format!("When {when}: {what}"), "", look);
-                let run = |file: &String| format!("faultline run {}", page::quote(file));
+                let run = |file: &String| page::run_command(file, self.has_commands);
                 let command = self.scenario.as_ref().map_or(self.command.clone(), run);
                 let _ = writeln!(text, "{} {command}", look.bold("Reproduce:"));
                 return;
@@ -303,8 +307,8 @@ impl FailureReport {
             }
             let _ = writeln!(text, "{} {}", look.bold("Reproduce:"), self.command);
             if let Some(file) = &self.scenario {
-                let _ =
-                    writeln!(text, "{} faultline run {}", look.bold("Saved:"), page::quote(file));
+                let command = page::run_command(file, self.has_commands);
+                let _ = writeln!(text, "{} {command}", look.bold("Saved:"));
             }
             return;
         };
@@ -318,7 +322,8 @@ impl FailureReport {
             wrap(text, &with_remedy.text(), "", look);
         }
 
-        let _ = writeln!(text, "\n{} faultline run {file}", look.bold("Reproduce:"));
+        let command = page::run_command(file, self.has_commands);
+        let _ = writeln!(text, "\n{} {command}", look.bold("Reproduce:"));
 
         // A confirmation plays only this failure, and could pass while the file is still unsafe.
         let still_fails = self.with_remedy.as_ref().is_some_and(WithRemedy::has_failures);
@@ -359,13 +364,14 @@ impl FailureReport {
             };
             let _ = writeln!(
                 text,
-                "  shrunk from {} to {} faults in {:.1} s{needed}\n  faultline run {scenario}",
+                "  shrunk from {} to {} faults in {:.1} s{needed}\n  {}",
                 self.faults_before,
                 self.faults_after,
-                self.shrink_ms as f64 / 1000.0
+                self.shrink_ms as f64 / 1000.0,
+                page::run_command(scenario, self.has_commands)
             );
         } else if let (Some(scenario), Some(_)) = (&self.scenario, self.incident) {
-            let _ = writeln!(text, "  faultline run {scenario}");
+            let _ = writeln!(text, "  {}", page::run_command(scenario, self.has_commands));
         }
         text
     }

@@ -259,7 +259,7 @@ fn scenario_of(text: &str) -> Result<Scenario, String> {
 }
 
 fn check_markable(scenario: &Scenario) -> Result<(), String> {
-    if scenario.variants.iter().any(faultline_scenario::Variant::has_commands) {
+    if scenario.has_commands() {
         return Err("homework cannot start a `command`".to_owned());
     }
     if scenario.variants.iter().all(|variant| !variant.expect.is_empty()) {

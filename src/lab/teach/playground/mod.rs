@@ -128,9 +128,10 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
             Outcome::Mistakes { text: error.render(false, 80), line }
         }
         // A scenario can come from a link, and a link must never start a program on this machine.
-        Ok(scenario) if scenario.variants.iter().any(faultline_scenario::Variant::has_commands) => {
+        Ok(scenario) if scenario.has_commands() => {
             let text = "This scenario starts a command, which the playground never does. \
-                        Read the command, save the scenario, and run it with `faultline run`.";
+                        Read the command, save the scenario, and run it with \
+                        `faultline run --allow-commands`.";
             Outcome::Mistakes { text: text.to_owned(), line: 0 }
         }
         Ok(scenario) if records(&scenario) > RECORDS_MAX => {

@@ -10,6 +10,7 @@ use faultline_cli::pool::with_clock;
 use faultline_judge::RunOutcome;
 use faultline_protocol::{BrokerId, topic_of};
 use faultline_report::JudgedRun;
+use faultline_report::page::run_command;
 use faultline_runner::results::{Reference, record_counts};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Act, Scenario, is_private_topic};
@@ -712,9 +713,10 @@ impl Trial {
     fn last_lines(&self) -> String {
         let lines = &self.report.applications[0].output;
         let head = if lines.is_empty() { ". It printed nothing." } else { ". Its last lines:" };
+        let command = run_command(&self.scenario.file, self.scenario.has_commands());
         lines.iter().fold(head.to_owned(), |text, line| format!("{text}\n  {line}"))
             + &self.refusal()
-            + &format!("\nTo see all: faultline run {} --log client=info", self.scenario.file)
+            + &format!("\nTo see all: {command} --log client=info")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anyhow::{bail, ensure};
 use faultline_cli::{RunFormat, inform, print, stdout_look};
-use faultline_report::page::quote;
+use faultline_report::page::run_command;
 use faultline_report::{
     Answer, JudgedRun, Look, Report, Verdict, count, junit_report, wrap, write_applications,
 };
@@ -92,7 +92,8 @@ fn write_failure(text: &mut String, name: &str, run: &Run, look: Look) {
     if run.stop.is_some() {
         *text += &format!("To repeat it, add --incident {}\n\n", run.incident.name);
     } else {
-        *text += &format!("faultline run {} --seed {}\n\n", quote(&report.file), report.seed);
+        let command = run_command(&report.file, report.has_commands);
+        *text += &format!("{command} --seed {}\n\n", report.seed);
     }
 }
 
@@ -171,7 +172,7 @@ impl Summary<'_> {
         if let Some(Search { unfinished: 1.., .. }) = &self.search {
             bail!(
                 "a schedule of the search could not be simulated to its end, so it has not passed. \
-                 `faultline run {}/{UNFINISHED}.toml` repeats it",
+                 `faultline run {}/{UNFINISHED}.toml --allow-commands` repeats it",
                 self.args.out.display()
             );
         }
@@ -291,7 +292,7 @@ impl Summary<'_> {
             format!("The search found {what} in the {schedules} that took effect.")
         });
         let place = format!(
-            "`faultline run {}/INCIDENT.toml --seed N` repeats a run.",
+            "`faultline run {}/INCIDENT.toml --allow-commands --seed N` repeats a run.",
             self.args.out.display()
         );
         let sentences = [Some(verdict), search, Some(place)].into_iter().flatten();
