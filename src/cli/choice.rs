@@ -3,8 +3,7 @@
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
 use faultline_report::set_options;
-use faultline_scenario::with_overrides;
-use faultline_scenario::{Scenario, Source, Variant};
+use faultline_scenario::{Scenario, Source, Variant, with_overrides, without_ignored_keys};
 use itertools::Itertools as _;
 
 use crate::Exit;
@@ -31,17 +30,20 @@ pub fn read(source: &Source, set: &[String]) -> anyhow::Result<(String, Scenario
     change(source.text()?, scenario, set)
 }
 
-/// Applies the values of `--set` to a scenario and its text.
+/// Applies the values of `--set` to a scenario and its text. The text loses the keys that the
+/// scenario ignores, because reports will store it.
 pub fn change(
     text: String,
     scenario: Scenario,
     set: &[String],
 ) -> anyhow::Result<(String, Scenario)> {
     if set.is_empty() {
-        return Ok((text, scenario));
+        return Ok((without_ignored_keys(&text), scenario));
     }
-    with_overrides(&scenario, &text, set)
-        .map_err(|why| anyhow!("{}{}: {why}", scenario.name, set_options(set)))
+
+    let (text, scenario) = with_overrides(&scenario, &text, set)
+        .map_err(|why| anyhow!("{}{}: {why}", scenario.name, set_options(set)))?;
+    Ok((without_ignored_keys(&text), scenario))
 }
 
 impl Choice {

@@ -86,6 +86,22 @@ fn a_report_has_the_settings_of_a_properties_file_and_none_of_its_secrets() {
 }
 
 #[test]
+fn a_key_that_is_not_simulated_gets_a_note_and_is_not_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let config = "rate = 10, config = { 'ssl.key.password' = 'hunter2', 'linger.ms' = 300 }";
+    let text = LOSING.replace("rate = 10", config);
+    fs::write(here.join("a.toml"), text).unwrap();
+    let (_, text) = faultline(here, "run a.toml --variant acks=1 --out out");
+    assert!(text.contains("here: ssl.key.password") && !text.contains("hunter2"), "{text}");
+
+    for file in fs::read_dir(here.join("out")).unwrap().flatten() {
+        assert!(!fs::read_to_string(file.path()).unwrap().contains("hunter2"), "{file:?}");
+    }
+    assert_eq!(confirmed_elsewhere(here), 1);
+}
+
+#[test]
 fn a_run_that_differs_names_both_versions_if_there_are_two() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();

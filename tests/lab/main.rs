@@ -22,6 +22,7 @@ mod harmless_faults;
 mod homework;
 mod known_answers;
 mod large_runs;
+mod laws;
 mod layers;
 mod lessons;
 mod library;

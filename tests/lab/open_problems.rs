@@ -31,7 +31,6 @@ const OPEN: &[(&str, Problem)] = &[
     ("open-alarms/unregistered-follower-joins", Problem::Alarm("candidate-completeness")),
     ("open-answers/first-after-bounce", Problem::NoHarm),
     ("open-answers/last-batch-first", Problem::NoHarm),
-    ("open-answers/last-commit-fails", Problem::NoHarm),
     ("open-answers/leader-failure-order", Problem::NoHarm),
     ("open-answers/new-records-never-arrive", Problem::NoHarm),
     ("open-answers/not-ready-after-scale-down", Problem::NoMechanism),

@@ -64,9 +64,9 @@ fn a_member_that_keeps_dying_leads_the_answer_with_its_error() {
     assert_answer(&asked, "fatal-error", "member-rejected");
     assert_answer(&run(without_expectations(ASSIGNOR), 0), "fatal-error", "member-rejected");
 
-    // It restarts once a second, from 30 s until the last record at 120 s.
+    // It restarts once a second from 30 s on, and the run waits in vain for it to join.
     let deaths = asked.figures.shown(Figure::FatalError);
-    assert!((80..100).contains(&deaths), "{deaths}");
+    assert!((420..440).contains(&deaths), "{deaths}");
 
     let report: Value = serde_json::from_str(&Report::of(&[asked]).to_json()).unwrap();
     let error = "INCONSISTENT_GROUP_PROTOCOL";

@@ -4,9 +4,9 @@ use faultline_fuzz::second_opinion;
 use faultline_judge::{Judge, RunOutcome, examine};
 use faultline_report::{Check, Expectations, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, parse};
-use faultline_trace::Awaited;
+use faultline_scenario::{Scenario, Target, parse, topology};
 use faultline_trace::TraceKind::{Unknown, Waited};
+use faultline_trace::{Awaited, TraceEvent};
 
 fn text_of(name: &str) -> String {
     std::fs::read_to_string(format!("tests/fixtures/verdicts/{name}.toml")).unwrap()
@@ -187,4 +187,96 @@ fn a_member_that_fails_with_its_rack_is_never_said_to_run() {
         }
     }
     assert!(dead_members > 0, "no group has waited for the dead member");
+}
+
+/// The result of the expectation on one metric, and its value.
+fn checked(text: &str, metric: &str) -> (Check, u64) {
+    let (run, _) = judged(text);
+    let found = run.conclusion.expectations.iter().find(|it| it.metric == metric);
+    found.map(|it| (it.check, it.actual)).expect("it is expected")
+}
+
+#[test]
+fn the_members_of_a_zone_return_with_it() {
+    for name in ["zone-gone", "zone-owned-twice"] {
+        assert_eq!(judged(&text_of(name)).0.conclusion.verdict, Verdict::AsExpected, "{name}");
+    }
+
+    // These two miss a limit, and that is no bug.
+    for (name, metric, seconds) in
+        [("zone-unowned", "unowned", 80..100), ("zone-join-waits", "processing-delay", 295..335)]
+    {
+        let (check, delay) = checked(&text_of(name), metric);
+        assert_eq!(check, Check::Failed, "{name}");
+        assert!(seconds.contains(&(delay / 1000)), "{name}: {delay}");
+    }
+}
+
+#[test]
+fn a_list_of_racks_spreads_the_clients_of_a_workload() {
+    let text = "# Zones.
+        cluster = { racks = ['a', 'b', 'c'] }
+        topic = [{ name = 't', replication-factor = 3 }]
+        [[workload]]
+        kind = 'produce'
+        topic = 't'
+        records = 8
+        acks = 'all'
+        clients = 4
+        rack = ['a', 'b', 'c']";
+    let variant = &read(text).variants[0];
+    let in_rack = |rack: &str| topology::names(&Target::Rack(rack.to_owned()), variant);
+    assert_eq!(in_rack("a"), ["broker-1", "producer-1", "producer-4"]);
+    assert_eq!(in_rack("c"), ["broker-3", "producer-3"]);
+}
+
+#[test]
+fn a_stage_that_copies_a_duplicate_breaks_no_guarantee() {
+    let (run, _) = judged(&text_of("false-bug"));
+    assert_eq!(run.conclusion.verdict, Verdict::AsExpected);
+    assert!(run.metric("duplicated") > 0);
+}
+
+#[test]
+fn the_producer_of_a_stage_takes_settings_and_its_waits_count() {
+    let text = text_of("stage-timeout");
+    let (check, outage) = checked(&text, "write-outage");
+    assert!(check == Check::Met && outage > 9_000, "{outage}");
+
+    let of_consumer =
+        text.replace(r#"n", config = { "request"#, r#"n", config = { "consumer.request"#);
+    let (check, outage) = checked(&of_consumer, "write-outage");
+    assert!(check == Check::Failed && outage > 30_000, "{outage}");
+    assert_eq!(modes_of(&of_consumer, Harm::WriteOutage)[0], Mode::CoordinatorFoundLate);
+}
+
+#[test]
+fn the_buffer_of_librdkafka_holds_100_000_records() {
+    let waits_for_memory = |text: &str| {
+        let is_wait =
+            |event: &TraceEvent| matches!(event.what, Waited { awaited: Awaited::Memory, .. });
+        judged(text).1.all_events().iter().any(is_wait)
+    };
+    let text = text_of("buffer");
+    assert!(!waits_for_memory(&text));
+
+    let small = r#"acks = "all", config = { "queue.buffering.max.messages" = 1000 }"#;
+    assert!(waits_for_memory(&text.replace(r#"acks = "all""#, small)));
+}
+
+#[test]
+fn a_run_ends_only_when_an_evicted_member_has_rejoined() {
+    let (check, reprocessed) = checked(&text_of("last-commit-fails"), "reprocessed");
+    assert!(check == Check::Failed && reprocessed > 0, "{reprocessed}");
+}
+
+#[test]
+fn a_group_that_never_gets_done_has_no_final_count_of_skipped_records() {
+    let text = text_of("livelock");
+    let (check, _) = checked(&text, "skipped");
+    assert!(matches!(check, Check::Unchecked(Obstacle::GroupNotDone(_))), "{check:?}");
+
+    // The count so far decides this one.
+    let decided = text.replace("skipped = 0", "reprocessed = 0");
+    assert_eq!(checked(&decided, "reprocessed").0, Check::Failed);
 }

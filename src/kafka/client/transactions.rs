@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use faultline_config::ProducerConfig;
 use faultline_protocol::mark::KafkaMark;
+use faultline_protocol::reasons::Awaited;
 use faultline_protocol::rpc::{PeerId, Reply, RpcClient, RpcError};
 use faultline_protocol::{
     ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of,
@@ -173,6 +174,15 @@ impl Transactions {
     /// (`maybeSendAndPollTransactionalRequest`).
     pub fn is_in_flight(&self) -> bool {
         self.is_in_flight
+    }
+
+    /// The coordinator that its present or next request is for.
+    pub fn awaited(&self) -> Awaited {
+        if self.next(true) == Some(TxnRequest::CommitOffsets) {
+            Awaited::Offsets
+        } else {
+            Awaited::Transaction
+        }
     }
 
     pub fn state(&self) -> TransactionState {

@@ -148,9 +148,15 @@ impl ProducerConfig {
     /// Resolves conflicts between keys. `is_set` says whether the user set a key. A conflicting
     /// default is adjusted, and a conflicting value that the user set is rejected.
     pub fn settle(&mut self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
+        // Before Kafka 3.0, Java's defaults needed this too
+        // (`ProducerConfig.maybeOverrideEnableIdempotence` and `maybeOverrideAcksAndRetries`).
+        if !self.transactional_id.is_empty() && !is_set("enable.idempotence") {
+            self.enable_idempotence = true;
+            if !is_set("acks") {
+                self.acks = Acks::All;
+            }
+        }
         if !self.client.is_java() {
-            self.enable_idempotence |=
-                !self.transactional_id.is_empty() && !is_set("enable.idempotence");
             let client = self.client;
             for (key, value) in client.defaults("idempotent").filter(|(key, _)| !is_set(key)) {
                 if self.enable_idempotence {

@@ -36,8 +36,8 @@ pub use catalogue::{
 };
 pub use features::MetadataVersion;
 pub use profile::{
-    ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait, WithoutCoordinator,
-    to_java,
+    Buffers, ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait,
+    WithoutCoordinator, to_java,
 };
 pub use share::{ShareBounds, ShareCoordinatorConfig, ShareGroupConfig, ShareOffsetReset};
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};
@@ -472,6 +472,9 @@ with_defaults! {
         pub max_request_size: usize = 1_048_576,
         /// `buffer.memory` (33554432)
         pub buffer_memory: usize = 33_554_432,
+        /// librdkafka's `queue.buffering.max.messages` (0): the most records that may wait for
+        /// their result. Zero means no limit, as in Java.
+        pub buffer_records: usize = 0,
         /// `reconnect.backoff.ms` (50), `reconnect.backoff.max.ms` (1000)
         pub reconnect_backoff: Duration = ms(50),
         pub reconnect_backoff_max: Duration = ms(1_000),

@@ -44,6 +44,13 @@ behaviours! {
         MaybeWritten = "maybe-written", "each attempt that was sent, unless the leader has moved";
         EveryFailure = "every-failure", "each attempt, also without a leader or a connection";
     }
+    /// What fills the buffer of a producer.
+    Buffers {
+        Batches = "batches", "a whole batch.size for each batch";
+        Values = "values", "the values of its records";
+        Records = "records", "the keys, values and headers of its records";
+        OneBatch = "one-batch", "one batch for each partition, beside the one in flight";
+    }
     /// The offset that an automatic commit stores.
     Stores {
         Position = "position", "its position";
@@ -112,6 +119,7 @@ pub struct ClientProfile {
     /// The version whose source was read.
     pub version: &'static str,
     pub retry_counts: RetryCounts,
+    pub buffers: Buffers,
     pub stores: Stores,
     pub commits: Commits,
     pub heartbeats: Heartbeats,
@@ -175,7 +183,8 @@ impl ClientProfile {
         PROFILES.iter().find(|profile| !is_javas && profile.knows(key))
     }
 
-    /// Reads one row. A row that is `like` another one adds to it, and replaces its `traits`.
+    /// Reads one row. A row that is `like` another one adds to it, and replaces its `traits`. It
+    /// may also replace `buffers`.
     fn read(name: &'static str) -> ClientProfile {
         let row: &'static Item = &DOCUMENT[name];
         let text = |key: &str| row.get(key).and_then(Item::as_str);
@@ -186,6 +195,7 @@ impl ClientProfile {
                 aliases: Vec::new(),
                 version: "",
                 retry_counts: RetryCounts::read(&row["retry-counts"]),
+                buffers: Buffers::read(&row["buffers"]),
                 stores: Stores::read(&row["stores"]),
                 commits: Commits::read(&row["commits"]),
                 heartbeats: Heartbeats::read(&row["heartbeats"]),
@@ -201,6 +211,9 @@ impl ClientProfile {
 
         profile.name = name;
         profile.aliases = words(row, "also").collect();
+        if let Some(buffers) = row.get("buffers") {
+            profile.buffers = Buffers::read(buffers);
+        }
         profile.version = text("read").expect("a row says which version was read");
         profile.traits =
             words(row, "traits").map(|word| Trait::read(&toml_edit::value(word))).collect();

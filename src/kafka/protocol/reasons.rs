@@ -33,6 +33,10 @@ pub enum Awaited {
     ProducerId,
     /// A step of its transaction coordinator.
     Transaction,
+    /// Its group coordinator, which must take the offsets of its transaction.
+    Offsets,
+    /// The brokers' acknowledgements for the output of a member.
+    Output,
     /// Metadata that names a leader of the partition.
     Leader,
     Connection,

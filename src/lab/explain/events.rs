@@ -44,9 +44,6 @@ impl Run<'_> {
             TraceKind::Unknown { partition, value, error } => {
                 ended(partition, value, SendOutcome::Unknown, Some(error))
             }
-            TraceKind::Stopped { .. } if self.group_of(self.machine(at)).is_some() => {
-                Fact::MemberEnded { closed: false }
-            }
             TraceKind::Stopped { .. } if self.is_disk_replaced(at) => {
                 self.stopped(at, Stop::DiskReplaced)
             }

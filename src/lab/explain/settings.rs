@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use faultline_config::Scope;
 use faultline_protocol::topic_of;
 use faultline_scenario::vocabulary::SEND_ERROR_REACTIONS;
 use faultline_scenario::{
-    Action, AdminAction, MIRROR, ProcessAction, Topic, Workload, format_duration,
+    Action, AdminAction, MIRROR, ProcessAction, Topic, Workload, format_duration, output,
 };
 use faultline_statement::{Fact, Role};
 use faultline_world::name::Name;
@@ -93,8 +94,15 @@ impl<'a> Run<'a> {
     pub(crate) fn spelled_setting(&self, client: Name, key: &str) -> Option<String> {
         let workload = self.workload(client)?;
         let library = workload.client().filter(|library| library.has(key))?;
-        let entries = workload.entries(self.variant.cluster.release);
-        Some(library.spell(key, entries[0].get(key)?))
+        let [entries, _] = workload.entries(self.variant.cluster.release);
+        let value = entries.get(key)?;
+
+        // A story does not know which client of a stage it is about.
+        let of_output = entries.get(output::key_for(Scope::Producer, key).as_str());
+        if of_output.is_some_and(|other| other != value) {
+            return None;
+        }
+        Some(library.spell(key, value))
     }
 
     /// The fault that has given a setting the value that it has before an event, and that value.

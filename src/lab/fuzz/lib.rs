@@ -78,7 +78,8 @@ pub enum Profile {
     Share,
     /// One step at a time under safe settings, compared with a reference model. `All` includes it.
     Calm,
-    /// Three zones and Kafka's default timeouts, under an operator's everyday events.
+    /// Whole services in three zones with Kafka's default timeouts, under an operator's everyday
+    /// events.
     Production,
 }
 

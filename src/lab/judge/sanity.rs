@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use faultline_config::{
-    BrokerConfig, ConsumerConfig, GroupProtocol, ProducerConfig, ReplicaSelector,
-};
+use faultline_config::{BrokerConfig, ConsumerConfig, GroupProtocol, ReplicaSelector};
 use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
-use faultline_scenario::{Action, ProcessAction, Role, Target, Variant, Workload, topology};
+use faultline_scenario::{
+    Action, Output, ProcessAction, Role, Target, Variant, Workload, topology,
+};
 use faultline_world::name::Name;
 
 use crate::Setting;
@@ -100,14 +100,20 @@ fn limits_of_consumer(
         limits.push(Limit { setting: Setting::FetcherTimeouts, sign: Sign::ReferredToFollower });
     }
 
-    let Some(membership) = workload.membership() else { return limits };
+    if workload.membership().is_none() {
+        return limits;
+    }
     limits.extend(limits_of_member(variant, config, round_trip));
 
-    let output =
-        variant.topics.iter().find(|topic| Some(&topic.name) == membership.output.as_ref());
-    if let Some(output) = output {
+    if let Some(Output { topic, config }) = workload.output()
+        && let Some(output) = variant.topics.iter().find(|known| known.name == *topic)
+    {
+        if may_never_get_response(config.request_timeout, config.reconnect_backoff, round_trip) {
+            limits.push(CLIENT_TIMEOUTS);
+        }
+
         let segment_bytes = output.effective_config(brokers).log.segment_bytes as usize;
-        if segment_bytes < ProducerConfig::default().batch_size {
+        if segment_bytes < config.batch_size {
             let topic = Name::of(&output.name);
             let sign = Sign::WriteRejected { topic, error: ErrorCode::RecordListTooLarge };
             limits.push(Limit { setting: Setting::BatchTooLarge, sign });

@@ -90,7 +90,9 @@ fn a_run_waits_for_a_slow_group_or_says_that_it_did_not() {
     let slow = r#"processing = "8s", config = { "auto.offset.reset" = "earliest", "max.poll.records" = 38 }"#;
     let (waited, _) = run(ORDERS, &[slow], "");
     assert_eq!(headline(&waited), "group app up to 303 s behind, nothing lost");
-    let (cut, _) = run(ORDERS, &[r#"processing = "20s""#], r#"duration = "25s""#);
+    let (late, _) = run(ORDERS, &[r#"processing = "5s""#], r#"duration = "25s""#);
+    assert_eq!(figures(&late, ["processed", "unprocessed"]), [40, 0]);
+    let (cut, _) = run(ORDERS, &[r#"processing = "200s", start = "22s""#], r#"duration = "25s""#);
     assert!(
         headline(&cut).ends_with("records not yet processed when the run ended"),
         "{}",

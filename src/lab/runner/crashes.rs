@@ -1,5 +1,4 @@
-//! The faults that end the application of a simulated client: `crash`, and for members also
-//! `restart` and `controlled-shutdown`.
+//! The faults that end the application of a simulated client, whether they name it or its rack.
 //!
 //! The process of such a client also keeps its part of the history, so the nemesis does not kill
 //! it. It notes the crash here and wakes the process, which then ends its application.
@@ -12,13 +11,13 @@ use faultline_world::name::Name;
 pub(crate) struct Crash {
     /// The index of the fault.
     pub fault: usize,
-    /// The fault has a duration, after which the application starts again.
+    /// The application starts again when the fault ends.
     pub restarts: bool,
-    /// The member finishes its batch and closes its consumer.
+    /// The application finishes its work, and closes its clients.
     pub is_orderly: bool,
 }
 
-/// A request on which a member has not acted yet. It can outlast its fault.
+/// A request on which a client has not acted yet. It can outlast its fault.
 #[derive(Clone, Copy)]
 pub(crate) enum Signal {
     Stop(Crash),
@@ -49,10 +48,10 @@ impl Crashes {
         }
     }
 
-    /// A restart also starts a member that earlier faults keep down.
-    pub fn restart(&mut self, member: Name, fault: usize) {
-        self.in_force.remove(&member);
-        self.signals.insert(member, Signal::Restart { fault });
+    /// A restart also starts a client that earlier faults keep down.
+    pub fn restart(&mut self, client: Name, fault: usize) {
+        self.in_force.remove(&client);
+        self.signals.insert(client, Signal::Restart { fault });
     }
 
     pub fn end(&mut self, client: Name, fault: usize) {
@@ -67,6 +66,29 @@ impl Crashes {
     /// The oldest crash that kills this client now.
     pub fn of(&self, client: Name) -> Option<Crash> {
         self.in_force.get(&client)?.iter().copied().find(|crash| !crash.is_orderly)
+    }
+
+    /// Whether a producer is asked to stop in an orderly way, and so begins no further record.
+    pub fn is_stopping(&self, producer: Name) -> bool {
+        matches!(self.signals.get(&producer), Some(Signal::Stop(_)))
+    }
+
+    /// The fault that ends a producer's application now. An orderly stop does that only when the
+    /// producer `is_flushed`.
+    pub fn take_end(&mut self, producer: Name, is_flushed: bool) -> Option<Crash> {
+        let signalled = match self.signals.get(&producer) {
+            Some(&Signal::Restart { fault }) => {
+                Some(Crash { fault, restarts: true, is_orderly: false })
+            }
+            Some(&Signal::Stop(stop)) if is_flushed => Some(stop),
+            Some(Signal::Stop(_)) | None => None,
+        };
+
+        let end = self.of(producer).or(signalled);
+        if end.is_some() {
+            self.signals.remove(&producer);
+        }
+        end
     }
 
     /// The oldest crash or orderly stop that keeps this client down now.

@@ -14,6 +14,7 @@ use faultline_world::{Rng, Time, World};
 use rand::RngExt;
 
 use super::crashes::{Crash, Signal};
+use super::member::Rest;
 use super::recorder::Recorder;
 
 /// The supervisor and the members look at the [`Roster`] this often while they wait for each other.
@@ -33,6 +34,8 @@ pub(crate) struct Roster {
     pub deployed: BTreeSet<Name>,
     /// The members that a rolling restart has stopped. Only they report their presence.
     pub presence: BTreeMap<Name, Presence>,
+    /// The members of consumer groups that have nothing to do, once the workloads are over.
+    pub rests: BTreeMap<Name, Rest>,
 }
 
 /// What a rolling restart sees of a member.
@@ -354,17 +357,16 @@ impl Lifecycle {
         Time::earliest([timers(), work, ending, look])
     }
 
-    /// Records what the application waits for, and after that what its consumer waits for.
-    pub fn note_waits(&self, now: Time, topic: &str, of_consumer: impl FnOnce(&mut Vec<Wait>)) {
+    /// Records what the application waits for, and after that what its clients wait for.
+    pub fn note_waits(&self, now: Time, topic: &str, of_clients: impl FnOnce(&mut Vec<Wait>)) {
         self.recorder.state().note_waits(now, self.name, topic, |waits| {
             match self.activity {
                 Activity::Down => return waits.push(Wait::of(Awaited::Restart)),
                 Activity::Processing(_) => waits.push(Wait::of(Awaited::Processing)),
                 Activity::Committing => waits.push(Wait::of(Awaited::Commit)),
-                Activity::Writing => waits.push(Wait::of(Awaited::Transaction)),
-                Activity::Polling | Activity::Closing => {}
+                Activity::Writing | Activity::Polling | Activity::Closing => {}
             }
-            of_consumer(waits);
+            of_clients(waits);
         });
     }
 

@@ -166,11 +166,10 @@ impl RunState {
 }
 
 fn is_worth_an_event(awaited: Awaited, lasted: Duration) -> bool {
-    use Awaited::{Commit, Fetch, Linger, Poll, Processing, Response, Resume, Transaction};
+    use Awaited::*;
     match awaited {
-        Linger | Response | Transaction | Fetch | Poll | Resume | Processing | Commit => {
-            lasted >= ROUTINE
-        }
+        Linger | Response | Transaction | Offsets | Output | Fetch | Poll | Resume | Processing
+        | Commit => lasted >= ROUTINE,
         _ => !lasted.is_zero(),
     }
 }

@@ -6,7 +6,7 @@ use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, TableLike, Value, 
 
 use crate::draft::is_edited_axis;
 use crate::overrides::targets_of;
-use crate::{Role, Sharing, Variant, Workload};
+use crate::{Role, Sharing, Variant, Workload, output};
 
 /// The number of brokers in a file that names none.
 pub(crate) const DEFAULT_BROKERS: u32 = 3;
@@ -54,9 +54,13 @@ pub struct Edit {
 
 /// The entries of an array of tables, which a scenario may also write inline.
 pub fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Vec<&'a mut dyn TableLike> {
-    match document.get_mut(name) {
-        Some(Item::ArrayOfTables(tables)) => tables.iter_mut().map(|table| table as _).collect(),
-        Some(Item::Value(Value::Array(all))) => {
+    document.get_mut(name).map(entries_of).unwrap_or_default()
+}
+
+pub(crate) fn entries_of(array: &mut Item) -> Vec<&mut dyn TableLike> {
+    match array {
+        Item::ArrayOfTables(tables) => tables.iter_mut().map(|table| table as _).collect(),
+        Item::Value(Value::Array(all)) => {
             all.iter_mut().filter_map(|it| Some(it.as_inline_table_mut()? as _)).collect()
         }
         _ => Vec::new(),
@@ -111,6 +115,12 @@ impl Edit {
 
     /// Whether it asks for a new value in this workload.
     fn is_meant_for(&self, workload: &Workload) -> bool {
+        if self.is_for_output(workload.output().map(|output| output.topic.as_str())) {
+            let [own, _] = workload.entries(None);
+            let key = output::key_for(Scope::Producer, &self.key);
+            return own.get(key.as_str()) != Some(&self.value);
+        }
+
         let place = match workload.role {
             Role::Producer { .. } => Place::Producer,
             Role::Consumer { .. } | Role::GroupMember { .. } | Role::ShareMember { .. } => {
@@ -124,6 +134,14 @@ impl Edit {
             && workload.membership().is_none_or(|member| self.concerns(&member.group))
             && self.topics.iter().any(|topic| workload.uses(topic))
             && own.get(self.key.as_str()) != Some(&self.value)
+    }
+
+    /// Whether it changes the producer of a member that writes to `output`.
+    fn is_for_output(&self, output: Option<&str>) -> bool {
+        self.place == Place::Producer
+            && self.is_property()
+            && !output::is_fixed(&self.key)
+            && self.topics.iter().any(|topic| Some(topic.as_str()) == output)
     }
 
     fn has_key(&self, key: &str) -> bool {
@@ -181,7 +199,7 @@ impl Edit {
                 Some("consume") if Sharing::is_own_key(&self.key) => continue,
                 other => other,
             };
-            if own_kind != kind {
+            if own_kind != kind && !self.is_for_output(text("output")) {
                 continue;
             }
 
@@ -201,11 +219,25 @@ impl Edit {
             }
 
             let is_resized = self.key == "replication-factor" && brokers.resize(table, &self.value);
-            if !is_resized {
+            if table.contains_key("output") && self.is_property() {
+                self.set_in_stage(table)?;
+            } else if !is_resized {
                 self.set(table, is_same)?;
             }
         }
         Some(())
+    }
+
+    /// Sets a property of one client of a member with `output`, and leaves the other's as it is.
+    fn set_in_stage(&self, table: &mut dyn TableLike) -> Option<()> {
+        let (_, owners) = output::owners(&self.key);
+        let scope = if let [only] = owners[..] { only } else { self.place.scope() };
+        let is_only_of_this_client = |key: &str| {
+            let (plain, scopes) = output::owners(key);
+            scopes == [scope] && self.has_key(plain)
+        };
+        let own = Edit { key: output::key_for(scope, &self.key), ..self.clone() };
+        own.set(table, is_only_of_this_client)
     }
 
     fn set(&self, table: &mut dyn TableLike, is_same: impl Fn(&str) -> bool) -> Option<()> {
@@ -316,7 +348,7 @@ fn has_text(item: Option<&Item>, text: &str) -> bool {
 
 /// Removes the properties that match. TOML reads a name with dots and without quotes as nested
 /// tables.
-fn remove_all(config: &mut dyn TableLike, prefix: &str, matches: &dyn Fn(&str) -> bool) {
+pub(crate) fn remove_all(config: &mut dyn TableLike, prefix: &str, matches: &dyn Fn(&str) -> bool) {
     for key in Vec::from_iter(config.iter().map(|(key, _)| key.to_owned())) {
         match config.get_mut(&key).and_then(Item::as_table_like_mut) {
             Some(nested) => remove_all(nested, &format!("{prefix}{key}."), matches),

@@ -35,6 +35,7 @@ pub mod hardware;
 mod machines;
 mod mirror;
 mod model;
+pub mod output;
 mod overrides;
 pub mod playable;
 mod properties;
@@ -64,6 +65,7 @@ pub use command::{
 };
 pub use diagnostics::{Diagnostic, ScenarioError};
 use diagnostics::{Diagnostics, line_and_column};
+pub use draft::without_ignored_keys;
 pub use faults::disk::DiskAction;
 pub use faults::{
     Action, AdminAction, ClockAction, Cycle, FaultKind, Link, Machines, Messages, NetworkAction,
@@ -71,6 +73,7 @@ pub use faults::{
 };
 pub use mirror::{FailoverOffsets, MIRROR, Mirror};
 pub use model::*;
+pub use output::Output;
 pub use overrides::with_overrides;
 pub use reduction::Reduction;
 pub use render::{expect_table, fault_table, format_duration, render};

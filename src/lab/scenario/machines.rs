@@ -97,19 +97,33 @@ fn are_distinct(ids: &[u32]) -> bool {
     ids.iter().enumerate().all(|(index, id)| !ids[..index].contains(id))
 }
 
-/// Reads the rack of a client.
-pub(super) fn client_rack(
+/// Reads the rack of a workload, or the list of racks that its clients take in turn.
+pub(super) fn client_racks(
     section: &Section<'_>,
     cluster: &Cluster,
     diagnostics: &mut Diagnostics,
-) -> Option<String> {
-    let rack = section.text("rack", diagnostics)?;
-    if !cluster.racks.iter().chain(&cluster.controller_racks).any(|known| *known == rack.value) {
-        diagnostics
-            .add(&rack.span, format!("there is no rack `{}`", rack.value))
-            .help(cluster.racks_help());
+) -> Vec<String> {
+    let mut racks = Vec::new();
+    if section.is_array("rack") {
+        let values = section.array("rack", "a list of racks", diagnostics).unwrap_or_default();
+        if values.is_empty() {
+            diagnostics.add(&section.span_of("rack"), "the list of racks is empty");
+        }
+        for value in values {
+            racks.extend(element_text(value, "a rack", section.file(), diagnostics));
+        }
+    } else {
+        racks.extend(section.text("rack", diagnostics));
     }
-    Some(rack.value)
+
+    for rack in &racks {
+        if !cluster.racks.contains(&rack.value) && !cluster.controller_racks.contains(&rack.value) {
+            diagnostics
+                .add(&rack.span, format!("there is no rack `{}`", rack.value))
+                .help(cluster.racks_help());
+        }
+    }
+    racks.into_iter().map(|rack| rack.value).collect()
 }
 
 /// Reads the rack of each of `count` machines of one `role`. Fewer racks are used in turn.

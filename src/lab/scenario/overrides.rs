@@ -283,9 +283,7 @@ fn places_of(key: &str) -> Vec<Place> {
         });
     }
 
-    // A member with an output has a transactional producer of its own.
-    let is_of_output = canonical_name(Scope::Producer, key) == "transaction.timeout.ms";
-    if is_of_output || ShareKey::named(key).is_some() {
+    if ShareKey::named(key).is_some() {
         places.push(Place::Consumer);
     }
 

@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
-use faultline_config::{ClientProfile, Scope};
+use faultline_config::{ClientProfile, Scope, scopes_of};
 
 use super::diagnostics::Diagnostics;
 use super::draft::Setting;
-use super::settings::{self, Refusal, Sorter, listed};
+use super::output;
+use super::settings::{self, Refusal, Sorter};
 use super::table::{Section, Spanned, Text};
 use super::vocabulary::CLIENT;
 
@@ -26,10 +27,14 @@ pub(super) fn read(
 
     let path = Path::new(&name.value);
     let place = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
+    let is_of_stage = section.has("output");
+    let is_of_output = is_of_stage && scope == Scope::Producer;
     let mut sorter = Sorter::default();
     let mut notes = Vec::new();
     let config = settings::parse(&text).and_then(|mut entries| {
-        if settings::check_scope(scope, &entries).is_err() {
+        if is_of_output {
+            entries.retain(|entry| !output::is_fixed(&entry.key));
+        } else if settings::check_scope(scope, &entries).is_err() {
             return Err(Refusal::new(
                 entries[0].line,
                 format!("expected the properties of a {scope}"),
@@ -50,7 +55,11 @@ pub(super) fn read(
         Default::default()
     });
 
-    notes.extend(sorter.notes(&place));
+    if is_of_stage {
+        // The stage's other client takes these.
+        sorter.harmless.retain(|key| scopes_of(key).is_empty() || output::is_fixed(key));
+    }
+    notes.extend(sorter.all_notes(&place));
     if let Some(client) = sorter.client
         && !section.has(CLIENT)
     {
@@ -58,9 +67,6 @@ pub(super) fn read(
             "{place}: these are settings of {}, so that client is simulated.",
             client.name
         ));
-    }
-    if !sorter.harmless.is_empty() {
-        notes.push(format!("{place}: without influence here: {}", listed(&sorter.harmless)));
     }
 
     // Several workloads may name the same file.

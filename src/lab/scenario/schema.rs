@@ -12,7 +12,7 @@ use super::catalogue::{
 };
 use super::draft::is_edited_axis;
 use super::faults::disk::SURVIVALS;
-use super::faults::{self, ActionSyntax, STOPS, STOPS_OF_MEMBERS, entries, requests};
+use super::faults::{self, ActionSyntax, STOPS, STOPS_OF_CLIENTS, entries, requests};
 use super::hardware;
 use super::overrides::names_of_file_keys;
 use super::vocabulary::*;
@@ -201,11 +201,11 @@ fn configuration(scope: Scope) -> Value {
     // A member with an `output` has a producer.
     let of_writer = faultline_config::modelled(Scope::Producer)
         .into_iter()
-        .filter(|key| scope == Scope::Consumer && key.name == crate::Membership::TIMEOUT_KEY)
+        .filter(|key| scope == Scope::Consumer && !crate::output::is_fixed(key.name))
         .map(|key| (Scope::Producer, key));
     let own = faultline_config::modelled(scope).into_iter().map(|key| (scope, key));
 
-    for (scope, key) in own.chain(of_writer) {
+    for (scope, key) in of_writer.chain(own) {
         let mut schema =
             described(setting(key.kind), faultline_config::description(scope, key.name));
         schema["default"] = json!(key.default);
@@ -229,7 +229,9 @@ fn configuration(scope: Scope) -> Value {
         let id = described(setting(Kind::Text), "the id of a static member (KIP-345)");
         insert_dotted(&mut properties, crate::vocabulary::INSTANCE_ID, &id);
     }
-    closed(properties)
+
+    // Any other key may be one that is ignored with a note.
+    json!({"type": "object", "properties": properties})
 }
 
 /// Returns the names that client libraries have for a key of Java.
@@ -363,7 +365,7 @@ pub(super) fn fault() -> Value {
     let of_disks: Vec<&str> =
         entries().filter(|entry| entry.is_of_disks()).map(|entry| entry.name).collect();
     let of_servers: Vec<&str> =
-        STOPS.iter().copied().filter(|name| !STOPS_OF_MEMBERS.contains(name)).collect();
+        STOPS.iter().copied().filter(|name| !STOPS_OF_CLIENTS.contains(name)).collect();
     let is_other = |entry: &&ActionSyntax| {
         !entry.is_of_admin() && !entry.is_of_disks() && !of_servers.contains(&entry.name)
     };

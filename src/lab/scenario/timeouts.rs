@@ -5,7 +5,7 @@ use std::time::Duration;
 use faultline_config::BrokerConfig;
 use itertools::Itertools as _;
 
-use crate::{OnSendError, Variant};
+use crate::{OnSendError, Variant, Workload};
 
 /// A timeout above this is treated as switched off.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -76,6 +76,10 @@ fn timeouts(variant: &Variant) -> Vec<Duration> {
         if !producer.transactional_id.is_empty() {
             all.push(producer.transaction_timeout);
         }
+    }
+
+    for output in variant.workloads.iter().filter_map(Workload::output) {
+        all.extend([output.config.request_timeout, output.config.transaction_timeout]);
     }
 
     for (_, consumer, _) in variant.consumers().filter(|(.., membership)| membership.is_some()) {

@@ -10,7 +10,7 @@ use faultline_config::{ClientProfile, ConsumerConfig, Isolation, ProducerConfig}
 use faultline_protocol::defect::Release;
 use faultline_world::Rng;
 
-use crate::{Command, Membership, ProduceLoad, Sharing};
+use crate::{Command, Membership, Output, ProduceLoad, Sharing};
 
 /// One client and its work.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,7 +92,7 @@ impl Workload {
     /// Its library, if that has an option for this key in a client of this kind.
     pub fn library_with(&self, key: &str) -> Option<&'static ClientProfile> {
         let library = self.client()?;
-        let is_for_role = self.producer_config().is_some() || !library.is_only_for_producers(key);
+        let is_for_role = self.writer().is_some() || !library.is_only_for_producers(key);
         if library.has(key) && is_for_role { Some(library) } else { None }
     }
 
@@ -140,6 +140,24 @@ impl Workload {
     pub fn producer_config(&self) -> Option<&ProducerConfig> {
         let Role::Producer { config, .. } = &self.role else { return None };
         Some(config)
+    }
+
+    /// What a member writes.
+    pub fn output(&self) -> Option<&Output> {
+        self.membership()?.output.as_deref()
+    }
+
+    /// The topic and the settings of its producer, whether that is all of it or writes an `output`.
+    pub fn writer(&self) -> Option<(&str, &ProducerConfig)> {
+        if let Role::Producer { topic, config, .. } = &self.role {
+            return Some((topic, config));
+        }
+        self.output().map(|output| (output.topic.as_str(), &output.config))
+    }
+
+    /// The settings of [`Workload::writer`].
+    pub fn writer_config(&self) -> Option<&ProducerConfig> {
+        self.writer().map(|(_, config)| config)
     }
 
     /// The settings of a simulated consumer, with or without a group.
@@ -223,6 +241,9 @@ impl Workload {
 
     /// Returns the values of the client's settings, and the defaults of its library. Only the
     /// defaults of Java's client depend on the `release`. No setting of a user's code is known.
+    ///
+    /// A member with an `output` also has the settings of its producer. Those whose key its
+    /// consumer has too begin with `producer.`.
     pub fn entries(&self, release: Option<Release>) -> [Entries; 2] {
         match &self.role {
             Role::Producer { config, .. } => {
@@ -231,12 +252,10 @@ impl Workload {
             Role::Consumer { config, .. } => consumer_entries(config, release),
             Role::GroupMember { config, membership, .. } => {
                 let mut both = consumer_entries(config, release);
-                if membership.output.is_some() {
-                    let default = config.client.producer().transaction_timeout;
-                    let timeouts = [membership.transaction_timeout, default];
-                    for (entries, timeout) in both.iter_mut().zip(timeouts) {
-                        entries.insert(Membership::TIMEOUT_KEY, timeout.as_millis().to_string());
-                    }
+                if let Some(output) = &membership.output {
+                    let defaults = Output::new(output.topic.clone(), output.config.client, release);
+                    both[0].extend(output.entries());
+                    both[1].extend(defaults.entries());
                 }
                 both
             }
@@ -271,15 +290,7 @@ impl Workload {
     /// The `transaction.timeout.ms` of its producer, if it is known to write in transactions.
     pub fn transaction_timeout(&self) -> Option<Duration> {
         self.transactional_id()?;
-        match &self.role {
-            Role::Producer { config, .. } => Some(config.transaction_timeout),
-            Role::GroupMember { membership, .. } => Some(membership.transaction_timeout),
-            Role::Consumer { .. }
-            | Role::ShareMember { .. }
-            | Role::Program { .. }
-            | Role::Command { .. }
-            | Role::Companion { .. } => None,
-        }
+        Some(self.writer_config()?.transaction_timeout)
     }
 
     /// Draws the times at which a member ends, pauses and seeks in one run.
@@ -311,8 +322,7 @@ impl Workload {
 
     /// Whether this is one of its topics or its `output`.
     pub fn uses(&self, topic: &str) -> bool {
-        let output = self.membership().and_then(|membership| membership.output.as_deref());
-        self.has_topic(topic) || output == Some(topic)
+        self.has_topic(topic) || self.output().is_some_and(|output| output.topic == topic)
     }
 
     /// Whether it reads or writes the topic in transactions.

@@ -98,6 +98,8 @@ pub struct Timeline {
     deaths: rustc_hash::FxHashMap<Name, errors::Death>,
     /// The clients that had not ended when the time for the workloads ran out.
     overdue: Vec<Name>,
+    /// The consumer groups that were not done at the end.
+    unfinished_groups: Vec<Name>,
     /// The members that had not joined their groups at the end.
     unjoined: Vec<Name>,
     mirror: Option<Box<mirror::Mirrored>>,
@@ -258,6 +260,16 @@ impl Timeline {
     /// Notes a member that has not joined its group since its start or its planned return.
     pub fn note_unjoined(&mut self, member: Name) {
         self.unjoined.push(member);
+    }
+
+    /// Notes a consumer group that has not got to its end, so it may still skip or repeat records.
+    pub fn note_unfinished_group(&mut self, group: Name) {
+        self.unfinished_groups.push(group);
+    }
+
+    /// The consumer groups that were not done when the run ended.
+    pub fn unfinished_groups(&self) -> &[Name] {
+        &self.unfinished_groups
     }
 
     /// The endless wait of each client that hangs. A client that is only slow has none.

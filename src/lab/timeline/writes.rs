@@ -14,7 +14,8 @@
 //! - If no acknowledgement ever follows a failure, the outage ends with the last send that counts
 //!   for the partition.
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
-//!   ends it.
+//!   ends it, or that adds its offsets.
+//! - A member's failed output stops counting when the member loses the partitions of its input.
 //! - A producer with acks=0 waits for nothing.
 
 use std::ops::Range;
@@ -216,7 +217,7 @@ impl Writes {
     pub fn new(variant: &Variant) -> Writes {
         let mut writes = Writes::default();
         for workload in &variant.workloads {
-            if let Some(config) = workload.producer_config() {
+            if let Some(config) = workload.writer_config() {
                 let producer = writes.producer(Name::of(&workload.name));
                 producer.never_waits = config.acks == Acks::Zero;
                 producer.linger = config.linger;
@@ -278,7 +279,8 @@ impl Writes {
                 self.producer(machine).is_transactional = true
             }
             TraceKind::Transaction {
-                call: TransactionCall::Commit | TransactionCall::Abort,
+                call:
+                    TransactionCall::SendOffsets | TransactionCall::Commit | TransactionCall::Abort,
                 ..
             } => {
                 let sends = self.producer(machine).sends.iter();
@@ -325,11 +327,27 @@ impl Writes {
                     self.change(cause, target, |demand| demand.waiting -= 1);
                 }
             }
+            SendEvent::Withdrawn => self.forget_failures(cause),
             SendEvent::Resumed { .. } => {}
             SendEvent::Overdue { value, due } => {
                 self.producer(machine)
                     .sends
                     .insert(value, OpenSend { wanted_at: due, stage: Stage::Due });
+            }
+        }
+    }
+
+    /// Ends the demand that the failed sends of a producer have left behind.
+    fn forget_failures(&mut self, cause: Cause) {
+        for index in 0..self.partitions.len() {
+            let partition = &mut self.partitions[index];
+            if self.topics[partition.topic].producer != cause.machine {
+                continue;
+            }
+
+            partition.suspended = None;
+            if partition.demand.has_failed {
+                self.change(cause, Target::Partition(index), |demand| demand.has_failed = false);
             }
         }
     }

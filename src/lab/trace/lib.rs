@@ -331,6 +331,9 @@ pub enum SendEvent {
     Blocked { topic: Name },
     /// That wait is over, because the application sends again or has ended.
     Unblocked,
+    /// A member no longer has the partitions whose output it has failed to write, so it does not
+    /// wait to write that again.
+    Withdrawn,
     /// The next record was due earlier, while the application was blocked.
     Overdue { value: u64, due: Time },
     /// The application has restarted at its stored position, which is the value `from`. It had
@@ -410,6 +413,8 @@ pub enum MemberEvent {
 #[serde(rename_all = "kebab-case")]
 pub enum TransactionCall {
     Begin,
+    /// `sendOffsetsToTransaction`, which blocks until the group has the offsets.
+    SendOffsets,
     Commit,
     /// All records are acknowledged, and the request to commit is on its way.
     CommitSent,

@@ -200,6 +200,7 @@ impl fmt::Display for What<'_> {
             TraceKind::Transaction { id, call } => {
                 let verb = match call {
                     TransactionCall::Begin => "began",
+                    TransactionCall::SendOffsets => "asked to add its offsets",
                     TransactionCall::Commit => "asked to commit",
                     TransactionCall::CommitSent => "sent the request to commit",
                     TransactionCall::Abort => "asked to abort",
@@ -260,6 +261,7 @@ impl fmt::Display for What<'_> {
                     write!(f, "has a record for {topic}, and cannot send it yet")
                 }
                 SendEvent::Unblocked => write!(f, "no longer waits to send"),
+                SendEvent::Withdrawn => write!(f, "leaves its failed output to another member"),
                 SendEvent::Resumed { from, reached } => {
                     write!(f, "restarted at its stored position {from}, and had reached {reached}")
                 }

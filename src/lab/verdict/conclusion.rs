@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use faultline_account::{Account, Figures, Harm, Servers};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Finding, Rule, Ruling};
-use faultline_scenario::{Action, Comparison, Expectation, ProcessAction, Scenario, Target};
+use faultline_scenario::{Comparison, Expectation, Scenario, Target};
 use faultline_statement::Fact;
 use faultline_statement::words::{Language, Text, count};
 use faultline_timeline::{End, Figure, seconds};
@@ -398,7 +398,7 @@ fn last_crash_with_work_left(facts: &Facts<'_>) -> Option<u64> {
     let mut last_ms = None;
     for fired in &outcome.faults {
         if let Some(fault) = variant.faults.get(fired.index)
-            && fault.action == Action::Process(ProcessAction::Crash)
+            && fault.keeps_machines_down()
             && let Some(Target::Client(name)) = &fault.target
             && variant
                 .workloads

@@ -9,6 +9,7 @@ use faultline_judge::{Cause, Damage, Rule, Ruling};
 use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric};
 use faultline_statement::words::{Language, Text};
 use faultline_timeline::{Figure, seconds};
+use faultline_world::name::Name;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -101,6 +102,8 @@ pub enum Obstacle {
     FaultsTooLate,
     /// The run ended in the middle of this time, so it has only a lower bound.
     NeverEnded,
+    /// The run ended before this group was done, so it may still skip or repeat records.
+    GroupNotDone(Name),
     /// The history has no polls of share consumers.
     ShareGroupUnseen,
     /// The rule `key-moved` does not apply to the scenario.
@@ -122,6 +125,10 @@ impl Obstacle {
             Obstacle::Unreadable(_) => "unreadable",
             Obstacle::FaultsTooLate => "faults-too-late",
             Obstacle::NeverEnded => "never-ended",
+            Obstacle::GroupNotDone(group) => {
+                let fields = json!({ "kind": "group-not-done", "group": group });
+                return language.say("check-obstacle", fields);
+            }
             Obstacle::ShareGroupUnseen => "share-group-unseen",
             Obstacle::KeysMayMove => "keys-may-move",
             Obstacle::NotCalm => "not-calm",
@@ -211,6 +218,10 @@ impl ExpectationReport {
         } else if (actual..=actual + unread).any(|possible| compare.holds(possible, value) != holds)
         {
             Check::Unchecked(Obstacle::Unreadable(unread))
+        } else if let Some(group) = unfinished_group(facts, figures, view, figure)
+            && !is_decided_from(actual, compare, value)
+        {
+            Check::Unchecked(Obstacle::GroupNotDone(group))
         } else if !holds {
             Check::Failed
         } else if actual > 0 && !compare.holds(u64::MAX, value) && has_not_ended(facts, figure) {
@@ -336,6 +347,42 @@ fn damage_of_known_defects(facts: &Facts<'_>, view: View, metric: &str) -> (BTre
         }
     }
     (causes, amount)
+}
+
+/// A group that was not done at the end, and that could still raise this count.
+fn unfinished_group(
+    facts: &Facts<'_>,
+    figures: &Figures,
+    view: View,
+    figure: Option<Figure>,
+) -> Option<Name> {
+    if !matches!(figure?, Figure::Skipped | Figure::Reprocessed | Figure::Repeated) {
+        return None;
+    }
+
+    let reads = |group: &Name, topic: &str| {
+        facts.account.variant.workloads.iter().any(|workload| {
+            workload.has_topic(topic) && workload.membership().is_some_and(|it| it.group == **group)
+        })
+    };
+    // A group that has processed every record can no longer skip one.
+    let can_raise = |group: &Name| {
+        let mut readings = figures.consumers.partitions.iter();
+        figure != Some(Figure::Skipped)
+            || readings.any(|it| it.group == **group && it.unprocessed > 0)
+    };
+    let unfinished = facts.account.outcome.timeline.unfinished_groups();
+    let mut groups = unfinished.iter().copied().filter(can_raise);
+    match view {
+        View::Topic(topic) => groups.find(|group| reads(group, &topic)),
+        View::Cluster(_) => groups.next(),
+    }
+}
+
+/// Whether a comparison has the same result for `least` and for every higher value.
+fn is_decided_from(least: u64, compare: Comparison, value: u64) -> bool {
+    let higher = [value.max(least), u64::MAX];
+    higher.iter().all(|possible| compare.holds(*possible, value) == compare.holds(least, value))
 }
 
 /// Whether a figure needs neither the healing nor the final read.

@@ -115,7 +115,7 @@ const SIMULATOR: &[Suite] = &[
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --no-fail-fast --test \
              lab --test cli -- --include-ignored --skip experiments:: --skip explore:: --skip \
              explanations:: --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip \
-             drawn_answers:: --skip weak::campaigns",
+             drawn_answers:: --skip weak::campaigns --skip laws::",
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test tools \
              assess::generated::",
         ],
@@ -171,6 +171,12 @@ const SIMULATOR: &[Suite] = &[
 ];
 
 const ANSWERS: &[Suite] = &[
+    Suite {
+        name: "laws",
+        about: "the laws of a true verdict, on up to 2,000 generated services",
+        needs: &[],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab laws::"],
+    },
     Suite {
         name: "explanations",
         about: "the sweeps over explanations, with all scenarios, more seeds and 2,000 planted \

@@ -24,7 +24,7 @@ use faultline_report::{JudgedRun, Look, headline};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
-use faultline_statement::{Fact, Loss, Mode, Role};
+use faultline_statement::{Fact, Loss, Role};
 use faultline_testkit::{sample, sweep};
 use faultline_trace::Awaited;
 
@@ -445,12 +445,10 @@ fn the_stories_of_transactions_that_end_badly() {
 }
 
 #[test]
-fn the_story_of_a_removed_member_blames_no_setting() {
+fn a_removed_member_that_aborts_has_no_write_outage_and_repeats_nothing() {
     let (_, explanations) = told_of("removed-member-commits", 0);
-    let of_kind =
-        |kind: &str| explanations.iter().find(|told| told.kind == kind).expect("it is explained");
-    let outage = of_kind("write-outage");
-    assert_eq!(outage.mode, Some(Mode::TransactionEndedByOthers));
+    // It withdraws its output itself, and the output topic takes writes all the time.
+    assert!(explanations.iter().all(|told| told.kind != "write-outage"));
     // The work of an aborted transaction does not count, so nothing was reprocessed.
     assert!(explanations.iter().all(|told| told.kind != "reprocessed"));
 }

@@ -1,12 +1,14 @@
 //! Batches records per partition and decides which batches are ready to send (`RecordAccumulator`,
 //! and the byte accounting of `BufferPool`).
 
+mod buffer;
 mod producer_batch;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use faultline_config::Buffers;
 use faultline_log::batch::HEADER_BYTES;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::{BrokerId, ErrorCode, TopicPartition};
@@ -15,6 +17,7 @@ use indexmap::IndexMap;
 use kafka_protocol::messages::TopicName;
 use rustc_hash::FxBuildHasher;
 
+pub(crate) use self::buffer::Buffer;
 pub(crate) use self::producer_batch::{BatchAttributes, ProducerBatch, batch_bytes_max};
 use crate::backoff::ExponentialBackoff;
 use crate::compression_ratio::CompressionRatio;
@@ -77,7 +80,7 @@ pub(crate) enum QueueChange {
     Grew,
 }
 
-/// `buffer.memory` is used up.
+/// The producer's buffer is full.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct OutOfMemory;
 
@@ -105,9 +108,7 @@ pub(crate) struct RecordAccumulator {
     batch_size: usize,
     linger: Duration,
     retry_backoff: ExponentialBackoff,
-    /// `buffer.memory`
-    memory: usize,
-    memory_free: usize,
+    buffer: Buffer,
     topics: IndexMap<TopicName, TopicQueues, FxBuildHasher>,
     /// The number of batches in the queues of all partitions.
     queued: usize,
@@ -124,7 +125,7 @@ impl RecordAccumulator {
         batch_size: usize,
         linger: Duration,
         retry_backoff: ExponentialBackoff,
-        memory: usize,
+        buffer: Buffer,
         rng: Rng,
         defects: Defects,
     ) -> RecordAccumulator {
@@ -133,8 +134,7 @@ impl RecordAccumulator {
             batch_size: batch_size.max(1),
             linger,
             retry_backoff,
-            memory,
-            memory_free: memory,
+            buffer,
             topics: IndexMap::default(),
             queued: 0,
             rng,
@@ -195,15 +195,29 @@ impl RecordAccumulator {
         let ratio = queues.ratio;
         let queue = queue_mut(&mut queues.partitions, partition);
         let was_crowded = queue.batches.len() > 1;
-        let into_open =
-            queue.batches.back_mut().and_then(|last| last.try_append(id, timestamp, record));
+
+        let of_record = self.buffer.room_of_record(record);
+        self.buffer.has(of_record)?;
+        let into_open = queue.batches.back_mut().and_then(|last| {
+            let bytes = last.try_append(id, timestamp, record)?;
+            self.buffer.take(of_record, &mut last.room);
+            Some(bytes)
+        });
         let (bytes, is_new) = match into_open {
             Some(bytes) => (bytes, false),
+            // aiokafka's `MessageAccumulator.add_message` waits until the full batch is sent.
+            None if self.buffer.kind == Buffers::OneBatch && !queue.batches.is_empty() => {
+                return Err(OutOfMemory);
+            }
             None => {
-                let memory = self.batch_size.max(batch_bytes_max(record));
-                self.memory_free = self.memory_free.checked_sub(memory).ok_or(OutOfMemory)?;
+                let bytes_max = self.batch_size.max(batch_bytes_max(record));
+                let room = of_record + self.buffer.room_of_batch(bytes_max);
+                self.buffer.has(room)?;
+
                 let records = self.spare_records.pop().unwrap_or_default();
-                let mut batch = ProducerBatch::new(topic, partition, now, memory, records, ratio);
+                let mut batch =
+                    ProducerBatch::new(topic, partition, now, bytes_max, records, ratio);
+                self.buffer.take(room, &mut batch.room);
                 batch.try_append(id, timestamp, record).expect("an empty batch takes any record");
                 queue.batches.push_back(batch);
                 self.queued += 1;
@@ -368,19 +382,12 @@ impl RecordAccumulator {
         (failed, next)
     }
 
-    /// Closes the open batches of a topic that began before `since`, and frees the room that they
-    /// have not used.
+    /// Closes the open batches of a topic that began before `since`.
     pub fn close_older(&mut self, topic: usize, since: Time) {
         for queue in &mut self.topics[topic].partitions {
-            let Some(batch) = queue.batches.back_mut() else { continue };
-            if batch.closed || batch.created >= since {
-                continue;
+            if let Some(batch) = queue.batches.back_mut() {
+                batch.closed |= batch.created < since;
             }
-
-            let unused = batch.bytes_max.saturating_sub(batch.bytes());
-            batch.closed = true;
-            batch.bytes_max -= unused;
-            self.memory_free += unused;
         }
     }
 
@@ -499,8 +506,7 @@ impl RecordAccumulator {
     }
 
     pub fn deallocate(&mut self, batch: &ProducerBatch) {
-        self.memory_free += batch.memory();
-        assert!(self.memory_free <= self.memory, "a batch gives its memory back once");
+        self.buffer.release(batch.room);
     }
 
     /// Removes the batches whose delivery timeout has passed, in send order. Returns the next

@@ -15,6 +15,7 @@ use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use faultline_world::Time;
 use kafka_protocol::messages::TopicName;
 
+use super::buffer::Room;
 use crate::compression_ratio::CompressionRatio;
 use crate::delivery::{ProducerRecord, RecordHeader, RecordId, RecordIds};
 use crate::transaction_manager::{ProducerIdAndEpoch, ProducerState, increment};
@@ -54,8 +55,10 @@ pub(crate) struct ProducerBatch {
     pub producer: Option<ProducerState>,
     /// The sequence has changed since the batch was last sent (`sequenceHasBeenReset`).
     pub was_reassigned: bool,
-    /// The batch is a part of an oversized batch, and holds no buffer memory.
+    /// The batch is a part of an oversized batch.
     pub is_split: bool,
+    /// Its part of the producer's buffer. The parts of an oversized batch have none, as in Java.
+    pub(super) room: Room,
     /// The encoded records, before compression (`MemoryRecordsBuilder`).
     pub(super) records: Vec<u8>,
     /// The whole batch, empty until it is drained. Retries send the same bytes unless the producer
@@ -97,6 +100,7 @@ impl ProducerBatch {
             producer: None,
             was_reassigned: false,
             is_split: false,
+            room: Room::default(),
             records,
             encoded: Bytes::new(),
             records_bytes: 0,
@@ -116,11 +120,6 @@ impl ProducerBatch {
     pub fn crc(&self) -> u32 {
         let field = self.encoded.get(CRC_AT..CRC_AT + 4);
         field.map_or(0, |bytes| u32::from_be_bytes(bytes.try_into().expect("four bytes")))
-    }
-
-    /// Returns the bytes of `buffer.memory` that the batch holds.
-    pub fn memory(&self) -> usize {
-        if self.is_split { 0 } else { self.bytes_max }
     }
 
     /// Returns the encoded size. It is an estimate until a compressed batch is encoded

@@ -5,6 +5,8 @@ use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::RecordBatchDecoder;
 use rand::SeedableRng;
 
+use faultline_config::ProducerConfig;
+
 use super::*;
 use crate::delivery::RecordHeader;
 use crate::metadata::tests::{known, learn, topic_name};
@@ -24,7 +26,7 @@ fn compressing(compression: Compression, batch_size: usize, memory: usize) -> Re
         batch_size,
         LINGER,
         backoff,
-        memory,
+        Buffer::new(&ProducerConfig { buffer_memory: memory, ..ProducerConfig::default() }),
         Rng::seed_from_u64(1),
         Defects::NONE,
     )
@@ -149,6 +151,20 @@ fn memory_is_refused_beyond_the_bound_and_comes_back() {
     let (batch, _) = accumulator.drain(candidate(true), false, None);
     accumulator.deallocate(&batch);
     assert!(append(&mut accumulator, &metadata, at(0), 100).is_ok());
+}
+
+#[test]
+fn librdkafka_counts_records_and_values_and_reserves_no_batch() {
+    let librdkafka = faultline_config::ClientProfile::named("librdkafka").expect("known");
+    let fitting = |buffer_records, buffer_memory| {
+        let config = ProducerConfig { buffer_records, buffer_memory, ..librdkafka.producer() };
+        let metadata = known(&[(1, 0)]);
+        let mut accumulator = accumulator(1_000_000, 0);
+        accumulator.buffer = Buffer::new(&config);
+        (0..).take_while(|_| append(&mut accumulator, &metadata, at(0), 100).is_ok()).count()
+    };
+    assert_eq!(fitting(7, 10_000), 7);
+    assert_eq!(fitting(0, 1_024), 10);
 }
 
 #[test]

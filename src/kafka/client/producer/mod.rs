@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use std::vec;
 
-use faultline_config::{Partitioner, ProducerConfig, RetryCounts, Trait};
+use faultline_config::{Buffers, Partitioner, ProducerConfig, RetryCounts, Trait};
 use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::{Limit, LimitEvent};
 use faultline_protocol::reasons::Awaited;
@@ -28,7 +28,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use crate::accumulator::{
-    BatchAttributes, Candidate, Placement, ProducerBatch, QueueChange, RecordAccumulator,
+    BatchAttributes, Buffer, Candidate, Placement, ProducerBatch, QueueChange, RecordAccumulator,
     batch_bytes_max,
 };
 use crate::backoff::ExponentialBackoff;
@@ -170,14 +170,10 @@ impl Producer {
             rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
         };
 
-        // A library with a queue counts only its records, so it can send although a full batch
-        // would not fit.
-        let batch_size = if config.client.is(Trait::Queues) {
-            KafkaMark::BatchLargerThanBuffer.hit_if(config.batch_size > config.buffer_memory);
-            config.batch_size.min(config.buffer_memory)
-        } else {
-            config.batch_size
-        };
+        // A library that counts its records can send although a full batch would not fit.
+        KafkaMark::BatchLargerThanBuffer.hit_if(
+            config.client.buffers != Buffers::Batches && config.batch_size > config.buffer_memory,
+        );
 
         let mut idempotence = None;
         if config.enable_idempotence {
@@ -200,10 +196,10 @@ impl Producer {
             metadata: Metadata::new(metadata_config, bootstrap, world.rng("producer-metadata")),
             accumulator: RecordAccumulator::new(
                 BatchAttributes { compression: config.compression, is_transactional },
-                batch_size,
+                config.batch_size,
                 config.linger,
                 retry_backoff,
-                config.buffer_memory,
+                Buffer::new(&config),
                 world.rng("producer-accumulator"),
                 config.defects,
             )
@@ -446,8 +442,8 @@ impl Producer {
             } else {
                 Awaited::Metadata
             }));
-        } else if is_coordinating {
-            waits.push(Wait::of(Awaited::Transaction));
+        } else if is_coordinating && let Some(transactions) = &self.transactions {
+            waits.push(Wait::of(transactions.awaited()));
         }
 
         for sent in self.in_flight.iter().flat_map(|(_, batches)| batches) {
@@ -499,13 +495,13 @@ impl Producer {
             return Some(Wait { error: Some(error), ..wait(Awaited::Backoff, Some(broker)) });
         }
 
-        let awaits_coordinator = self.transactions.as_ref().is_some_and(|transactions| {
+        let blocking = self.transactions.as_ref().filter(|transactions| {
             transactions.is_in_flight()
                 || !transactions.may_send_to(&TopicPartition::new(topic, batch.partition))
         });
         let (producer_id, _) = self.id_and_epoch();
-        if awaits_coordinator {
-            Some(wait(Awaited::Transaction, None))
+        if let Some(transactions) = blocking {
+            Some(wait(transactions.awaited(), None))
         } else if self.rpc.link_state(peer) != LinkState::Ready {
             Some(wait(Awaited::Connection, leader))
         } else if self.idempotence.is_some() && producer_id < 0 {

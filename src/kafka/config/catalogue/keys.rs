@@ -716,6 +716,7 @@ pub(super) const PRODUCER: &[Key<ProducerConfig>] = &[
     ),
     key!("max.request.size", "1048576", int(0), max_request_size),
     key!("buffer.memory", "33554432", long(0), buffer_memory),
+    key!("queue.buffering.max.messages", "0", int(0), buffer_records),
     key!("reconnect.backoff.ms", "50", millis(0), reconnect_backoff),
     key!("reconnect.backoff.max.ms", "1000", millis(0), reconnect_backoff_max),
     key!("socket.connection.setup.timeout.ms", "10000", millis(0), socket_connection_setup_timeout),

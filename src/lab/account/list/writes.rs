@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use faultline_config::Acks;
 use faultline_protocol::topic_of;
+use faultline_scenario::Workload;
 use faultline_timeline::End;
 use faultline_timeline::records::Outcome;
 use faultline_timeline::writes::Outage;
@@ -83,7 +84,7 @@ impl List<'_> {
     /// getting one.
     fn topics_with_acks(&self) -> BTreeSet<View> {
         let mut topics = BTreeSet::new();
-        for (topic, _, config) in self.variant.producers() {
+        for (topic, config) in self.variant.workloads.iter().filter_map(Workload::writer) {
             if config.acks != Acks::Zero {
                 topics.insert(View::topic(topic));
             }

@@ -250,9 +250,16 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             row(Producer, "exit-after", |it| it.load()?.exits_after.map(|_| "never".to_owned()))
                 .but("means-flush"),
         ]),
-        LargerBufferMemory => Rows(vec![row(Producer, "buffer.memory", |it| {
-            roomier(it.load()?.records * it.record_bytes()?, it.producer()?.buffer_memory as u64)
-        })]),
+        LargerBufferMemory => Rows(vec![
+            row(Producer, "buffer.memory", |it| {
+                let bytes = it.load()?.records * it.record_bytes()?;
+                roomier(bytes, it.producer()?.buffer_memory as u64)
+            }),
+            row(Producer, "queue.buffering.max.messages", |it| {
+                let (records, limit) = (it.load()?.records, it.producer()?.buffer_records as u64);
+                when((1..records).contains(&limit), records.next_multiple_of(100_000))
+            }),
+        ]),
         LowerRate => Rows(vec![
             row(Producer, "rate", |it| {
                 let carried = it.run.figures.counts.acked * 800 / it.run.recording.sim_ms.max(1);
@@ -281,8 +288,8 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             })
             .but("hanging-transaction"),
             row(Consumer, "transaction.timeout.ms", |it| {
-                let member = it.member().filter(|member| member.output.is_some())?;
-                above(it.poll_time()?.max(it.outage()), member.transaction_timeout)
+                let output = it.member()?.output.as_ref()?;
+                above(it.poll_time()?.max(it.outage()), output.config.transaction_timeout)
             })
             .but("hanging-transaction"),
         ]),

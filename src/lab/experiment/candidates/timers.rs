@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use faultline_explain::WhatHappened;
 use faultline_protocol::observe::Limit;
-use faultline_scenario::{Role, Variant, Workload};
+use faultline_scenario::{Output, Role, Variant, Workload};
 use faultline_statement::Prevention;
 use itertools::Itertools as _;
 
@@ -145,6 +145,13 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
         if is_producer == (place == Place::Producer) && has_key && is_higher(own.get(key)) {
             edit.topics.extend_from_slice(workload.topics());
             edit.groups.extend(workload.membership().map(|member| member.group.clone()));
+        }
+        if let Some(Output { topic, config }) = workload.output()
+            && place == Place::Producer
+            && config.client.has(key)
+            && is_higher(config.entries().get(key))
+        {
+            edit.topics.push(topic.clone());
         }
     }
     if edit.topics.is_empty() { None } else { Some(edit) }

@@ -24,7 +24,7 @@ use crate::waiting::ROUND_TRIP;
 
 /// Whether the process of a member ends with this event.
 pub(crate) fn is_end(what: &TraceKind) -> bool {
-    matches!(what, TraceKind::Member(MemberEvent::Ended { .. }) | TraceKind::Stopped { .. })
+    matches!(what, TraceKind::Member(MemberEvent::Ended { .. }))
 }
 
 fn is_rebalance(what: &TraceKind) -> bool {
@@ -90,8 +90,8 @@ impl Story<'_, '_> {
         if let Some((Some(other), at)) = work.first_processing(offset) {
             // If the record itself was processed, its transaction was aborted. No move passed it.
             if other == value {
-                let &(member, from) = run.polls().get(&(group, partition, offset))?;
-                let work = Period { from, until: run.outcome.ended_at };
+                let member = run.machine(at);
+                let work = Period { from: run.trace[at].at, until: run.outcome.ended_at };
                 return if commit.is_none() { self.decide_outlasted(member, work) } else { None };
             }
             if let Some(copy) = run.copy(partition, other, Some(offset)) {

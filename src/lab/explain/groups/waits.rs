@@ -21,7 +21,7 @@ use crate::waiting::{Needs, ROUND_TRIP, Wait};
 /// Whether the wait of a whole member keeps it from the partition in which it has another wait.
 fn blocks(of_member: &Wait, in_partition: &Wait) -> bool {
     use Awaited::*;
-    let is_busy = matches!(of_member.awaited, Processing | Commit | Transaction);
+    let is_busy = matches!(of_member.awaited, Processing | Commit | Transaction | Offsets | Output);
     let needs_member = matches!(in_partition.awaited, Poll | CommittedOffset);
     of_member.client == in_partition.client && (is_busy || needs_member)
 }
@@ -191,7 +191,9 @@ impl Story<'_, '_> {
             Awaited::Processing | Awaited::Poll => {
                 self.decide_busy_member(group, wait, period, now)
             }
-            Awaited::Commit | Awaited::Transaction => {
+            // The output waits in another partition than the one of this story.
+            Awaited::Output => None,
+            Awaited::Commit | Awaited::Transaction | Awaited::Offsets => {
                 self.decide_committing_member(wait, period, now)
             }
             _ => self

@@ -93,9 +93,10 @@ fn relevant_part(
     written: Option<Time>,
     wait: &Wait,
 ) -> Option<Period> {
-    use Awaited::{Commit, Fetch, Poll, Processing, Transaction};
+    use Awaited::*;
     let is_producer = run.workload(wait.client)?.load().is_some();
-    let is_routine = matches!(wait.awaited, Fetch | Poll | Processing | Commit | Transaction);
+    let is_routine =
+        matches!(wait.awaited, Fetch | Poll | Processing | Commit | Transaction | Offsets | Output);
 
     if is_producer {
         period.until = written.map_or(period.until, |written| written.min(period.until));

@@ -210,11 +210,6 @@ impl Verifier<'_> {
                 let (effect, name) = effect_of(&self.variant.faults.get(index)?.action)?;
                 Fact::MessageHit { fault: index + 1, effect, name, from, to }
             }
-            TraceKind::Stopped { .. }
-                if self.workload(&event.machine).is_some_and(|it| it.membership().is_some()) =>
-            {
-                Fact::MemberEnded { closed: false }
-            }
             TraceKind::Stopped { power_lost } => {
                 let how = if !power_lost {
                     Stop::Killed
@@ -246,7 +241,7 @@ impl Verifier<'_> {
                     TransactionCall::Begin => TransactionAct::Begin,
                     TransactionCall::Commit => TransactionAct::Commit,
                     TransactionCall::Abort => TransactionAct::Abort,
-                    TransactionCall::CommitSent => return None,
+                    TransactionCall::SendOffsets | TransactionCall::CommitSent => return None,
                 };
                 Fact::TransactionCall { id, call }
             }

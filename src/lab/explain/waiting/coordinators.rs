@@ -28,7 +28,7 @@ impl Run<'_> {
                 config.transactions.topic_num_partitions,
                 self.workload(client).and_then(Workload::transactional_id).map(Name::from),
             ),
-            CoordinatorOf::Group => {
+            CoordinatorOf::Group | CoordinatorOf::Offsets => {
                 (OFFSETS_TOPIC, config.groups.offsets_topic_num_partitions, self.group_of(client))
             }
         };
@@ -67,7 +67,9 @@ impl Story<'_, '_> {
             CoordinatorOf::Transactions => {
                 (TRANSACTION_TOPIC, "transaction.state.log.replication.factor")
             }
-            CoordinatorOf::Group => (OFFSETS_TOPIC, "offsets.topic.replication.factor"),
+            CoordinatorOf::Group | CoordinatorOf::Offsets => {
+                (OFFSETS_TOPIC, "offsets.topic.replication.factor")
+            }
         };
 
         let partition = run.coordinator_partition(client, coordinator)?;
@@ -123,7 +125,7 @@ impl Story<'_, '_> {
 
         let discovery = match coordinator {
             CoordinatorOf::Group => run.last_discovery(client, at),
-            CoordinatorOf::Transactions => None,
+            CoordinatorOf::Transactions | CoordinatorOf::Offsets => None,
         };
         let has_missed_it = match discovery {
             Some((_, known)) if known != leader => true,

@@ -45,9 +45,11 @@ pub(crate) enum Needs {
     Isr,
 }
 
-/// The two coordinators that a client can wait for.
+/// The coordinators that a client can wait for.
 #[derive(Clone, Copy)]
 pub(crate) enum CoordinatorOf {
+    /// That of a member's group, which its producer looks for by itself.
+    Offsets,
     Group,
     Transactions,
 }
@@ -426,6 +428,7 @@ impl Story<'_, '_> {
             {
                 return Some(mode);
             }
+            Offsets => return self.decide_coordinator(client, CoordinatorOf::Offsets, period, now),
             Coordinator | Commit => {
                 return self.decide_coordinator(client, CoordinatorOf::Group, period, now);
             }

@@ -1,7 +1,7 @@
 //! Gives the clients of a scenario other libraries than Java's.
 
 use faultline_config::{ClientProfile, ConsumerConfig, GroupProtocol};
-use faultline_scenario::{Membership, Role, Variant, Workload};
+use faultline_scenario::{Output, Role, Variant, Workload};
 use proptest::prelude::*;
 
 /// The library of each workload in turn, by its index among the profiles, and whether it keeps the
@@ -43,7 +43,11 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
         .filter(|(key, value)| java[key] != *value || (keeps_all && *key == "acks"))
         .filter(|(key, _)| keeps_all || !LEFT_ALONE.contains(key))
         .partition(|(key, value)| client.allows(key, value));
-    if client.is_java() || unsupported.iter().any(|(key, _)| REQUIRED.contains(key)) {
+    let lacks_transactions = workload.output().is_some() && !client.has("transactional.id");
+    if client.is_java()
+        || lacks_transactions
+        || unsupported.iter().any(|(key, _)| REQUIRED.contains(key))
+    {
         return;
     }
 
@@ -65,7 +69,8 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
             if config.group_instance_id.is_none() || client.has("group.instance.id") =>
         {
             let mut own = client.consumer();
-            for (key, value) in kept.iter().filter(|(key, _)| *key != Membership::TIMEOUT_KEY) {
+            let consumer_keys = own.entries();
+            for (key, value) in kept.iter().filter(|(key, _)| consumer_keys.contains_key(key)) {
                 own.set(key, value).expect("it was drawn for Java");
             }
             copy_essentials(config, &mut own, client);
@@ -78,6 +83,14 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
         | Role::Program { .. }
         | Role::Command { .. }
         | Role::Companion { .. } => {}
+    }
+
+    if workload.client() == Some(client)
+        && let Some(output) = workload.membership_mut().and_then(|it| it.output.as_mut())
+    {
+        let timeout = output.config.transaction_timeout;
+        **output = Output::new(output.topic.clone(), client, None);
+        output.config.transaction_timeout = timeout;
     }
 }
 

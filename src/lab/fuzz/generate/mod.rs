@@ -31,11 +31,11 @@ mod limits;
 mod mirror;
 mod moments;
 mod operations;
-mod production;
 mod quiet;
 mod quorum;
 mod reassignments;
 mod rejections;
+pub mod service;
 mod shares;
 mod tolerated;
 mod topics;
@@ -148,7 +148,7 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     }
 
     if profile == Profile::Production {
-        return Scenario { seed, ..draw(&production::scenarios(), profile, seed) };
+        return Scenario { seed, ..draw(&service::scenarios(), profile, seed) };
     }
 
     let (shape, original) = original(profile, seed % VARIATION);
@@ -221,7 +221,7 @@ pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
         .boxed();
     match profile {
         Profile::Calm => calm::scenarios(),
-        Profile::Production => production::scenarios(),
+        Profile::Production => service::scenarios(),
         Profile::All => prop_oneof![7 => storms, 3 => calm::scenarios()].boxed(),
         _ => storms,
     }

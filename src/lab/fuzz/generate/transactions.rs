@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use faultline_config::{Acks, Isolation, ProducerConfig};
+use faultline_config::{Acks, ClientProfile, Isolation, ProducerConfig};
 use faultline_scenario::{
-    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Role, Target,
-    Topic, Workload,
+    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, Output, ProcessAction, Role,
+    Target, Topic, Workload,
 };
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
@@ -168,10 +168,11 @@ impl Transactions {
                 }
                 Role::GroupMember { config, membership, .. } if self.is_transforming => {
                     membership.commit = CommitStyle::Transaction;
-                    membership.output = Some(OUTPUT.to_owned());
+                    let mut output = Output::new(OUTPUT.to_owned(), ClientProfile::java(), None);
+                    output.config.transaction_timeout = self.timeout;
+                    membership.output = Some(Box::new(output));
                     membership.seek = None;
                     membership.workers = 1;
-                    membership.transaction_timeout = self.timeout;
                     config.enable_auto_commit = false;
                     has_output = true;
                 }

@@ -1,6 +1,6 @@
 //! Looks up in the scenario each value that a process says it has applied.
 
-use faultline_config::{BrokerConfig, ProducerConfig, TopicConfig};
+use faultline_config::{BrokerConfig, TopicConfig};
 use faultline_protocol::observe::{Limit, LimitEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Action, AdminAction, ProcessAction, Variant, Workload};
@@ -82,15 +82,14 @@ fn values_of(
     }
 }
 
-/// A member with an output also has a producer, which keeps Java's defaults. Nobody knows the
-/// settings of a user's program.
+/// A member with an output also has a producer. Nobody knows the settings of a user's program.
 fn of_client(variant: &Variant, workload: &Workload, key: &str) -> Option<Vec<String>> {
     workload.client()?;
     let [mut own, _] = workload.entries(variant.cluster.release);
 
     let mut values = Vec::from_iter(own.remove(key));
-    if workload.membership().is_some_and(|member| member.output.is_some()) {
-        values.extend(ProducerConfig::default().entries().remove(key));
+    if let Some(output) = workload.output() {
+        values.extend(output.config.entries().remove(key));
     }
     Some(values)
 }

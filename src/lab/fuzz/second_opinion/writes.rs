@@ -49,6 +49,8 @@ pub struct Sends {
     waits: FxHashMap<Name, Vec<Wait>>,
     /// The acknowledgements in each partition and in each topic, by producer.
     acks: FxHashMap<(Name, Place), Vec<usize>>,
+    /// The events at which each member has left its failed output to another one.
+    withdrawals: FxHashMap<Name, Vec<usize>>,
     /// The first wish to send each record, and the event at which it got its partition.
     pub wanted: FxHashMap<RecordId, (Time, usize)>,
     /// The first acknowledgement of each record, with its offset.
@@ -80,10 +82,14 @@ impl Sends {
                 | TraceKind::Failed { value, .. }
                 | TraceKind::Unknown { value, .. } => Some(value),
                 TraceKind::Send(SendEvent::Blocked { .. } | SendEvent::Unblocked) => None,
+                TraceKind::Send(SendEvent::Withdrawn) => {
+                    sends.withdrawals.entry(event.machine).or_default().push(at);
+                    continue;
+                }
                 TraceKind::Transaction { call, .. } => {
                     // Any call creates the entry, which marks the producer as transactional.
                     let ends = calls.entry(event.machine).or_default();
-                    if matches!(call, TransactionCall::Commit | TransactionCall::Abort) {
+                    if !matches!(call, TransactionCall::Begin | TransactionCall::CommitSent) {
                         ends.push(at);
                     }
                     continue;
@@ -132,7 +138,7 @@ impl Sends {
                     let first = self.wanted.entry((partition, value)).or_insert((wanted_at, at));
                     *first = (*first).min((wanted_at, at));
 
-                    // In a transaction, the application waits only from its commit or abort on.
+                    // In a transaction, the application waits only from the call that ends it.
                     let from =
                         calls.map_or(at, |calls| first_after(calls, at).unwrap_or(next).min(next));
                     if !has_given_up && (from < next || has_failed) {
@@ -197,8 +203,14 @@ impl Sends {
                 return Some(wait.events.end);
             }
 
-            let next_ack = first_after(acks(wait.place.whole_topic()), wait.events.end)?;
+            let withdrawals = self.withdrawals.get(&producer);
+            let withdrawal = withdrawals.and_then(|all| first_after(all, wait.events.end));
+            let is_before_withdrawal = |event: &usize| withdrawal.is_none_or(|at| *event < at);
+            let next_ack = first_after(acks(wait.place.whole_topic()), wait.events.end);
+            let Some(next_ack) = next_ack.filter(is_before_withdrawal) else { return withdrawal };
+
             let next_failure = failures.get(&wait.place).and_then(|all| first_after(all, next_ack));
+            let next_failure = next_failure.filter(is_before_withdrawal);
             let Some(next_failure) = next_failure else { return Some(next_ack) };
 
             let gap = run.trace[next_failure].at.since(run.trace[next_ack].at);
@@ -374,5 +386,5 @@ fn first_after(events: &[usize], event: usize) -> Option<usize> {
 }
 
 fn config_of<'a>(run: &Run<'a>, producer: Name) -> Option<&'a ProducerConfig> {
-    run.variant.workloads.iter().find(|workload| workload.name == *producer)?.producer_config()
+    run.variant.workloads.iter().find(|workload| workload.name == *producer)?.writer_config()
 }

@@ -294,15 +294,18 @@ fn default_cluster(search: &mut Search<'_>) {
 }
 
 fn default_workload(search: &mut Search<'_>, index: usize) {
-    search.offer_with(|variant| match &mut variant.workloads[index].role {
-        Role::Producer { config, .. } => config.client = ClientProfile::java(),
-        Role::Consumer { config, .. }
-        | Role::GroupMember { config, .. }
-        | Role::ShareMember { config, .. } => {
+    search.offer_with(|variant| {
+        let workload = &mut variant.workloads[index];
+        if let Role::Producer { config, .. } = &mut workload.role {
+            config.client = ClientProfile::java();
+        }
+        if let Some(config) = workload.consumer_config_mut() {
             config.client = ClientProfile::java();
             config.enable_auto_offset_store = true;
         }
-        Role::Program { .. } | Role::Command { .. } | Role::Companion { .. } => {}
+        if let Some(output) = workload.membership_mut().and_then(|member| member.output.as_mut()) {
+            output.config.client = ClientProfile::java();
+        }
     });
 
     // The members of a share group must agree on its keys, so all lose a key at once.
@@ -321,11 +324,16 @@ fn default_workload(search: &mut Search<'_>, index: usize) {
         search.variant().workloads[index].entries(search.variant().cluster.release);
     now.retain(|key, _| faultline_scenario::ShareKey::named(key).is_none());
     reset(search, &defaults, &now, |variant, key, value| {
-        match &mut variant.workloads[index].role {
-            Role::Producer { config, .. } => config.set(key, value).expect(LEGAL),
-            Role::GroupMember { membership: member, .. } if key == Membership::TIMEOUT_KEY => {
-                member.transaction_timeout = Duration::from_millis(value.parse().expect(LEGAL))
+        let workload = &mut variant.workloads[index];
+        if let Some(output) = workload.membership_mut().and_then(|member| member.output.as_mut()) {
+            let was_of_output = output.set(key, value);
+            if was_of_output {
+                return;
             }
+        }
+
+        match &mut workload.role {
+            Role::Producer { config, .. } => config.set(key, value).expect(LEGAL),
             Role::Consumer { config, .. }
             | Role::GroupMember { config, .. }
             | Role::ShareMember { config, .. } => config.set(key, value).expect(LEGAL),

@@ -339,8 +339,11 @@ impl<'a> Facts<'a> {
             .filter(|writer| *writer != op)
             .map(|writer| self.op(writer).event);
         let facts = &mut self.values[value.0 as usize];
-        facts.is_resent |= earlier
-            .is_some_and(|earlier| earlier.kind != EventType::Fail && earlier.f == Function::Send);
+        // A transaction that has failed leaves no copy for a reader, so it repeats nothing.
+        facts.is_resent |= earlier.is_some_and(|earlier| {
+            earlier.kind != EventType::Fail
+                && (earlier.f == Function::Send || kind != EventType::Fail)
+        });
         if earlier.is_none_or(|earlier| rank(earlier.kind) <= rank(kind)) {
             facts.writer = Some(op);
         }

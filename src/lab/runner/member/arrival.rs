@@ -45,7 +45,7 @@ impl MemberProcess {
     }
 
     /// Whether it has its assignment, and a position in each of these partitions.
-    fn can_read(&self) -> bool {
+    pub(super) fn can_read(&self) -> bool {
         if self.life.is_down() || self.consumer.generation() < 0 || self.awaits_assignment {
             return false;
         }

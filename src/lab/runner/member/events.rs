@@ -105,7 +105,7 @@ impl MemberProcess {
             if is_first {
                 self.report(now, MemberDetail::CommitsStart { partition, offset, generation });
             }
-            self.trace_commit(now, partition, offset);
+            self.note_committed(now, partition, offset);
         }
         self.committed.extend(offsets);
     }

@@ -6,6 +6,7 @@ mod application;
 mod arrival;
 mod events;
 mod output;
+mod rest;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -25,6 +26,7 @@ use serde_json::Value as Json;
 
 pub(crate) use self::application::ProcessingFailure;
 use self::output::writer_of;
+pub(crate) use self::rest::Rest;
 use crate::clients::{Clients, Consumer};
 use crate::lifecycle::{Activity, Lifecycle};
 use crate::recorder::{GroupPoll, ProcessId, Recorder};
@@ -120,6 +122,12 @@ pub(crate) struct MemberProcess {
     writer: Option<Writer>,
     /// The processed records of the last poll whose output is not written yet.
     unwritten: Vec<(TopicPartition, Offset, u64)>,
+    /// The partitions whose output has failed since the last committed transaction.
+    failed_inputs: BTreeSet<TopicPartition>,
+    /// The trace says that it has output, and that no transaction can begin.
+    is_output_blocked: bool,
+    /// The offset after the last polled record of each partition that it has not committed yet.
+    uncommitted: BTreeMap<TopicPartition, Offset>,
 }
 
 impl MemberProcess {
@@ -168,6 +176,9 @@ impl MemberProcess {
             memberships: 0,
             writer,
             unwritten: Vec::new(),
+            failed_inputs: BTreeSet::new(),
+            is_output_blocked: false,
+            uncommitted: BTreeMap::new(),
         }
     }
 
@@ -254,7 +265,12 @@ impl MemberProcess {
         }
 
         self.note_arrival(now);
-        self.life.note_waits(now, &self.spec.topics[0], |waits| self.consumer.waits(waits));
+        self.note_rest(now);
+        self.note_output_demand(now);
+        self.life.note_waits(now, &self.spec.topics[0], |waits| {
+            self.output_waits(now, waits);
+            self.consumer.waits(waits);
+        });
         let since = if self.life.is_down() { None } else { self.consumer.committing_since() };
         self.recorder.state().note_pending_commit(self.spec.name, since);
     }
@@ -391,6 +407,7 @@ impl MemberProcess {
         for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
             let (partition, first, _) = of_partition[0];
             let (_, last, _) = of_partition[of_partition.len() - 1];
+            self.uncommitted.insert(partition.plain(), last + 1);
             let is_first = self.fresh.remove(&partition.plain());
             let first_in = if is_first { Some(self.consumer.generation()) } else { None };
             self.report(
@@ -449,13 +466,12 @@ impl MemberProcess {
         self.recorder.state().push_because(now, self.spec.name, what, placement);
 
         if let Some(number) = number
-            && self.writer.is_some()
+            && let Some(output) = &self.spec.membership.output
         {
             self.unwritten.push((partition, offset, number));
-            let Membership { processing, processing_spread, transaction_timeout, .. } =
-                self.spec.membership;
+            let Membership { processing, processing_spread, .. } = self.spec.membership;
             let work = (processing + processing_spread).saturating_mul(self.unwritten.len() as u32);
-            if work >= transaction_timeout {
+            if work >= output.config.transaction_timeout {
                 self.report(now, MemberDetail::Stalls { partition, offset });
             }
         }
@@ -485,7 +501,11 @@ impl MemberProcess {
         }
     }
 
-    fn trace_commit(&self, now: Time, partition: TopicPartition, offset: Offset) {
+    fn note_committed(&mut self, now: Time, partition: TopicPartition, offset: Offset) {
+        if self.uncommitted.get(&partition.plain()).is_some_and(|next| *next <= offset) {
+            self.uncommitted.remove(&partition.plain());
+        }
+
         let what = TraceKind::Committed { partition: partition.name, offset: offset.0 };
         self.recorder.state().push(now, self.spec.name, what);
     }
@@ -652,6 +672,7 @@ impl MemberProcess {
         self.committed.clear();
         self.owned.clear();
         self.fresh.clear();
+        self.uncommitted.clear();
         self.done.clear();
         self.window.clear();
         self.generations = (-1, -1);

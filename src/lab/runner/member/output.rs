@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use faultline_client::ProducerRecord;
+use faultline_client::{ProducerRecord, Wait, WaitingPartition};
 use faultline_config::ProducerConfig;
 use faultline_judge::state::members::MemberDetail;
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::CommitStyle;
+use faultline_trace::{Awaited, SendEvent, TraceKind};
+use faultline_world::name::Name;
 use faultline_world::{Endpoint, Time, World};
 
 use super::{MemberProcess, MemberSpec};
@@ -26,7 +28,7 @@ impl MemberProcess {
             return false;
         };
 
-        let partitions = self.recorder.state().cluster.partitions_of(output);
+        let partitions = self.recorder.state().cluster.partitions_of(&output.topic);
         // Each input partition has one output partition, so a duplicate output lands in the same
         // partition as the first.
         let write = |(from, _, value): &(TopicPartition, Offset, u64)| {
@@ -67,6 +69,7 @@ impl MemberProcess {
         let writer = self.writer.as_mut().expect("a member that writes has a writer");
         let end = writer.advance(now, net);
         if writer.fatal_error().is_some() {
+            self.note_failed_output();
             self.throw(now);
             return false;
         }
@@ -103,6 +106,56 @@ impl MemberProcess {
         }
     }
 
+    fn note_failed_output(&mut self) {
+        let inputs = self.unwritten.iter().map(|(partition, ..)| partition.plain());
+        self.failed_inputs.extend(inputs);
+    }
+
+    /// Records when the application wants to write and cannot, as a producer's does.
+    pub(super) fn note_output_demand(&mut self, now: Time) {
+        let (Some(writer), Some(output)) = (&self.writer, &self.spec.membership.output) else {
+            return;
+        };
+        let trace = |event| self.recorder.state().push(now, self.spec.name, TraceKind::Send(event));
+
+        let is_blocked = self.life.activity == Activity::Writing && writer.planned().is_none();
+        if is_blocked && !self.is_output_blocked {
+            trace(SendEvent::Blocked { topic: Name::of(&output.topic) });
+        } else if !is_blocked && self.is_output_blocked {
+            trace(SendEvent::Unblocked);
+        }
+        self.is_output_blocked = is_blocked;
+
+        let has_lost_inputs = self.life.is_down() || self.failed_inputs.is_disjoint(&self.owned);
+        if !self.failed_inputs.is_empty() && has_lost_inputs {
+            trace(SendEvent::Withdrawn);
+            self.failed_inputs.clear();
+        }
+    }
+
+    /// Adds what the producer waits for, while the application waits for the producer.
+    pub(super) fn output_waits(&self, now: Time, waits: &mut Vec<Wait>) {
+        let (Some(writer), Some(output)) = (&self.writer, &self.spec.membership.output) else {
+            return;
+        };
+        if self.life.activity != Activity::Writing {
+            return;
+        }
+
+        let first = waits.len();
+        writer.waits(now, waits);
+        for wait in &mut waits[first..] {
+            if let Some(WaitingPartition::Index(index)) = wait.partition {
+                let partition = TopicPartition::new(&output.topic, index);
+                wait.partition = Some(WaitingPartition::Assigned(partition));
+            }
+        }
+
+        // This counts only if the producer has no wait without a partition.
+        let has_records = waits[first..].iter().any(|wait| wait.partition.is_some());
+        waits.push(Wait::of(if has_records { Awaited::Output } else { Awaited::Transaction }));
+    }
+
     /// The offsets after the processed records of the last poll.
     fn next_offsets(&self) -> BTreeMap<TopicPartition, Offset> {
         self.unwritten.iter().map(|(partition, offset, _)| (*partition, *offset + 1)).collect()
@@ -112,6 +165,9 @@ impl MemberProcess {
         let next = self.next_offsets();
         if end == End::Committed {
             self.note_written(now);
+            self.failed_inputs.clear();
+        } else {
+            self.note_failed_output();
         }
 
         match end {
@@ -123,7 +179,7 @@ impl MemberProcess {
             }
             End::Committed => {
                 for (partition, offset) in &next {
-                    self.trace_commit(now, *partition, *offset);
+                    self.note_committed(now, *partition, *offset);
                 }
                 self.committed.extend(next);
             }
@@ -153,9 +209,8 @@ pub(super) fn writer_of(
     let config = ProducerConfig {
         client_id: spec.name.to_string(),
         transactional_id,
-        transaction_timeout: spec.membership.transaction_timeout,
         defects: spec.config.defects,
-        ..ProducerConfig::default()
+        ..spec.membership.output.as_ref()?.config.clone()
     };
     Some(Writer::new(world, spec.name, config, clients, recorder.clone()))
 }

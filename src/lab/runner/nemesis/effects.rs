@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use faultline_scenario::{Link, Machines, ProcessAction, Resolve, Strike, Target};
+use faultline_scenario::{Link, Machines, Resolve, Strike};
 use faultline_world::name::Name;
 use faultline_world::sim::{LinkConditions, Load, MessageRule, Survivors};
 
@@ -11,21 +11,15 @@ use super::{ClusterView, Injector, Nemesis};
 use crate::crashes::Crash;
 
 impl Nemesis {
-    /// The acting fault, if it crashes the application of a simulated client. A fault of a rack
-    /// stops a member's whole machine instead. A producer has to keep its place in its load, or it
-    /// would send the same values again.
+    /// The acting fault as a crash, if the machine runs a simulated producer or member. Such a
+    /// client ends its own application, because a producer has to keep its place in its load.
     pub(super) fn crash_of_client(&self, machine: &str) -> Option<Crash> {
         let index = self.schedule.acting?;
         let fault = &self.schedule.entries.get(index)?.fault;
-        let hits_application = match fault.target {
-            Some(Target::Rack(_)) => !self.is_member(machine),
-            _ => fault.action == ProcessAction::Crash.into(),
-        };
-        if !hits_application || !self.cluster.recorder.state().crashes.has_client(Name::of(machine))
-        {
+        if !self.cluster.recorder.state().crashes.has_client(Name::of(machine)) {
             return None;
         }
-        Some(Crash { fault: index, restarts: fault.duration.is_some(), is_orderly: false })
+        Some(Crash { fault: index, restarts: fault.lets_clients_return(), is_orderly: false })
     }
 
     /// Whether a machine runs one of our own members of a group.
@@ -34,16 +28,9 @@ impl Nemesis {
             && self.cluster.recorder.state().crashes.has_client(Name::of(machine))
     }
 
-    /// The acting fault, if it stops or restarts the application of a member.
-    fn stop_of_member(&self, machine: &str) -> Option<Crash> {
-        let index = self.schedule.acting?;
-        let fault = &self.schedule.entries.get(index)?.fault;
-        if matches!(fault.target, Some(Target::Rack(_))) || !self.is_member(machine) {
-            return None;
-        }
-
-        let restarts = fault.duration.is_some() || fault.action.roll().is_some();
-        Some(Crash { fault: index, restarts, is_orderly: true })
+    /// The same as an orderly stop.
+    fn stop_of_client(&self, machine: &str) -> Option<Crash> {
+        Some(Crash { is_orderly: true, ..self.crash_of_client(machine)? })
     }
 
     /// Makes a client take a step, in which it notices that a crash has begun or ended. This also
@@ -82,7 +69,7 @@ impl Machines for Nemesis {
     }
 
     fn restart(&mut self, machine: &str) {
-        if let Some(Crash { fault, .. }) = self.stop_of_member(machine) {
+        if let Some(Crash { fault, .. }) = self.crash_of_client(machine) {
             self.cluster.recorder.state().crashes.restart(Name::of(machine), fault);
             self.wake(machine);
             return;
@@ -116,13 +103,17 @@ impl Machines for Nemesis {
     }
 
     fn shut_down(&mut self, machine: &str) {
-        if let Some(stop) = self.stop_of_member(machine) {
+        if let Some(stop) = self.stop_of_client(machine) {
             self.cluster.recorder.state().crashes.begin(Name::of(machine), stop);
             self.cluster.testbed.terminate(machine);
             return;
         }
         if self.is_in_broker(machine) {
             return;
+        }
+        // A consumer without a group has nothing to finish.
+        if self.plain_consumers.contains(machine) {
+            return self.kill(machine);
         }
 
         if let Some(fault) = self.cause() {
@@ -133,7 +124,7 @@ impl Machines for Nemesis {
     }
 
     fn start_after_shutdown(&mut self, machine: &str) {
-        if let Some(stop) = self.stop_of_member(machine) {
+        if let Some(stop) = self.stop_of_client(machine) {
             self.cluster.recorder.state().crashes.end(Name::of(machine), stop.fault);
             self.cluster.testbed.terminate(machine);
             return;

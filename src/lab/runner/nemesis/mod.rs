@@ -58,6 +58,8 @@ pub(crate) struct Nemesis {
     share_state_partitions: i32,
     transaction_partitions: i32,
     transactional_ids: BTreeSet<String>,
+    /// The simulated consumers without a group.
+    plain_consumers: BTreeSet<String>,
     started_at: Time,
     links: LinkFaults,
     /// The load that running faults add to each machine, by the index of the fault.
@@ -102,6 +104,8 @@ impl Nemesis {
             Some((workload.name().clone(), workload.membership()?.group.clone()))
         };
         let members = variant.workloads.iter().filter_map(member).collect();
+        let without_group = variant.consumers().filter(|(.., membership)| membership.is_none());
+        let plain_consumers = without_group.map(|(name, ..)| name.clone()).collect();
         let schedule = Schedule {
             entries,
             brokers,
@@ -137,6 +141,7 @@ impl Nemesis {
             offsets_partitions: variant.cluster.config.groups.offsets_topic_num_partitions,
             transaction_partitions: variant.cluster.config.transactions.topic_num_partitions,
             transactional_ids: variant.transactional_ids(),
+            plain_consumers,
             started_at,
             links: LinkFaults::default(),
             loads: BTreeMap::new(),
@@ -216,6 +221,7 @@ impl Nemesis {
         let now = self.cluster.testbed.now();
         self.forget_rules();
         self.note_disk_hits();
+        let returning = self.returning_machines();
         for index in 0..self.schedule.entries.len() {
             if matches!(self.schedule.entries[index].state, FaultState::Started(_)) {
                 self.finish(index, now);
@@ -246,6 +252,33 @@ impl Nemesis {
                 self.boot(&machine);
             }
         }
+        for machine in returning {
+            if !self.awaits_restart(&machine) {
+                self.boot(&machine);
+            }
+        }
+    }
+
+    /// The machines of clients that a fault still keeps down, and that return when it ends. A
+    /// simulated producer or member is not among them, because its machine has never stopped.
+    fn returning_machines(&self) -> BTreeSet<String> {
+        let mut returning = BTreeSet::new();
+        let mut lost = BTreeSet::new();
+        for entry in &self.schedule.entries {
+            if matches!(entry.state, FaultState::Started(_)) && entry.fault.keeps_machines_down() {
+                let fate =
+                    if entry.fault.lets_clients_return() { &mut returning } else { &mut lost };
+                fate.extend(entry.resolved.iter().cloned());
+            }
+        }
+
+        let crashes = &self.cluster.recorder.state().crashes;
+        returning.retain(|machine| {
+            self.schedule.clients.contains(machine)
+                && !crashes.has_client(machine.as_str().into())
+                && !lost.contains(machine)
+        });
+        returning
     }
 
     fn heal_links(&mut self) {

@@ -56,7 +56,7 @@ impl Supervisor {
 
     /// Waits until the cluster has recovered. A failure to recover is a liveness violation, and the
     /// run still continues with the final read.
-    pub async fn recover(&self, deadline: Time, awaits_slow_groups: bool) -> Result<(), String> {
+    pub async fn recover(&self, deadline: Time) -> Result<(), String> {
         let what = "the workloads to end after everything was healed";
         let ended = self.wait(what, deadline, |state| state.busy.is_empty()).await;
         if self.variant.producers().any(|(.., config)| config.acks == Acks::Zero) {
@@ -83,7 +83,7 @@ impl Supervisor {
             self.sleep(Duration::from_secs(15)).await;
         }
 
-        self.await_readers(awaits_slow_groups).await;
+        self.await_readers().await;
         Ok(())
     }
 

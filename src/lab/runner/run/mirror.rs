@@ -402,7 +402,7 @@ impl<'a> Remote<'a> {
 
     /// Lets the mirror and the target come to rest, and reads the target. Without that read there
     /// are no figures.
-    pub async fn finish(&self, awaits_slow_groups: bool) -> Result<(), String> {
+    pub async fn finish(&self) -> Result<(), String> {
         let Remote { source, target, .. } = self;
         if !self.has_failed_over {
             self.await_mirror().await?;
@@ -411,7 +411,7 @@ impl<'a> Remote<'a> {
 
         // The last requests of the mirror may still be on their way.
         target.await_unacknowledged().await;
-        target.recover(target.testbed.now() + PHASE_MAX, awaits_slow_groups).await?;
+        target.recover(target.testbed.now() + PHASE_MAX).await?;
 
         let violations = target.recorder.state().cluster.violations.clone();
         let losses =

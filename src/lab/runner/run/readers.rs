@@ -1,11 +1,13 @@
 //! The end of healing: groups, consumers and programs read the remaining records.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_judge::Mark;
 use faultline_judge::breach::Breach;
-use faultline_protocol::TopicPartition;
+use faultline_protocol::{Offset, TopicPartition};
+use faultline_scenario::Role;
 use faultline_trace::outcome::GROUP_PATIENCE;
 use faultline_world::name::Name;
 
@@ -18,6 +20,7 @@ use crate::recorder::RunState;
 const PROGRAM_SETTLING: Duration = Duration::from_secs(60);
 /// After a fetch has timed out, a member gets this time to find the leader and check its position.
 const TRUNCATION_MARGIN: Duration = Duration::from_secs(15);
+const REST_LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How far the groups have come when a wait for them ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,8 +33,8 @@ enum GroupProgress {
 }
 
 impl Supervisor {
-    pub async fn await_readers(&self, awaits_slow_groups: bool) {
-        self.settle_groups(awaits_slow_groups).await;
+    pub async fn await_readers(&self) {
+        self.settle_groups().await;
         let were_idle = are_members_idle(&self.recorder.state());
 
         self.settle_share_groups().await;
@@ -48,13 +51,21 @@ impl Supervisor {
 
     /// Waits until every group is stable and has read to the end. A group that fails to do so
     /// causes a violation.
-    async fn settle_groups(&self, awaits_slow_groups: bool) {
-        let mut progress = self.await_groups(awaits_slow_groups).await;
+    async fn settle_groups(&self) {
+        let mut progress = self.await_groups().await;
 
         // A group seems done while a member is on its way, but that one may read everything again.
         if progress == GroupProgress::CaughtUp && self.expects_arrival() {
             self.await_arrivals().await;
-            progress = self.await_groups(awaits_slow_groups).await;
+            progress = self.await_groups().await;
+        }
+
+        if progress == GroupProgress::CaughtUp {
+            self.await_done_groups().await;
+        }
+        let unfinished = self.unfinished_groups(&self.recorder.state());
+        for group in unfinished {
+            self.recorder.state().timeline.note_unfinished_group(group);
         }
 
         // Groups that never settle are not also blamed for their lag.
@@ -68,10 +79,7 @@ impl Supervisor {
     }
 
     /// Waits for the groups to become stable, to read to the end, and to finish their work.
-    async fn await_groups(&self, awaits_slow_groups: bool) -> GroupProgress {
-        if awaits_slow_groups && self.recorder.state().cluster.groups.has_slow_group() {
-            self.await_slow_groups().await;
-        }
+    async fn await_groups(&self) -> GroupProgress {
         self.let_groups_notice_truncations().await;
 
         // A member waits for a whole rebalance timeout if its JoinGroup went to a machine without
@@ -124,21 +132,62 @@ impl Supervisor {
         }
     }
 
-    /// Waits for groups that promise no progress, as long as they process new records and at most
-    /// [`OVERTIME_MAX`].
-    async fn await_slow_groups(&self) {
+    /// Waits until every group is done, even one that promises no progress. It waits as long as the
+    /// groups process new records, and at most [`OVERTIME_MAX`].
+    async fn await_done_groups(&self) {
         let bound = self.testbed.now() + OVERTIME_MAX;
-        let are_done = |state: &RunState| state.cluster.groups.are_done(&state.cluster);
+        let are_done = |state: &RunState| self.unfinished_groups(state).is_empty();
         let processed = || self.recorder.state().cluster.groups.processed_sum();
+        let longest_session = self.member_configs().map(|config| config.session_timeout).max();
+        let patience = self.patience() + longest_session.unwrap_or_default();
 
-        loop {
-            let before = processed();
-            let deadline = bound.min(self.testbed.now() + self.patience());
-            let waited = self.wait("slow groups", deadline, are_done).await;
-            if waited.is_ok() || processed() == before {
+        let mut most_processed = processed();
+        let mut advanced_at = self.testbed.now();
+        while self.testbed.now() < bound.min(advanced_at + patience) {
+            // A rest ends by the clock, which wakes nobody.
+            let is_done = self.wait_at_most(REST_LOOK_INTERVAL, are_done).await;
+            if is_done || self.testbed.failure().is_some() {
                 return;
             }
+            if processed() > most_processed {
+                most_processed = processed();
+                advanced_at = self.testbed.now();
+            }
         }
+    }
+
+    /// The consumer groups whose counts could still change. A group is done when its members are in
+    /// it, own all its partitions, have read them to the end, and have committed all that they can.
+    fn unfinished_groups(&self, state: &RunState) -> BTreeSet<Name> {
+        let mut unfinished = BTreeSet::new();
+        let mut unread = BTreeSet::new();
+        let mut read = BTreeSet::new();
+
+        for workload in &self.variant.workloads {
+            let Role::GroupMember { topics, membership, .. } = &workload.role else { continue };
+            let member = Name::of(&workload.name);
+            let group = Name::of(&membership.group);
+            if !state.roster.deployed.contains(&member) {
+                continue;
+            }
+
+            let rest = state.roster.rests.get(&member);
+            let Some(rest) = rest.filter(|rest| rest.committed_at <= self.testbed.now()) else {
+                unfinished.insert(group);
+                continue;
+            };
+            for partition in topics.iter().flat_map(|topic| state.cluster.partitions_of(topic)) {
+                unread.insert((group, partition.plain()));
+            }
+            for &(partition, position) in &rest.positions {
+                if is_at_end(state, state.topics.latest(partition), position) {
+                    read.insert((group, partition));
+                }
+            }
+        }
+
+        unfinished.extend(unread.difference(&read).map(|(group, _)| *group));
+        unfinished
     }
 
     /// Lets the groups notice that their offsets name other records now. Until then, a position at
@@ -282,6 +331,11 @@ fn sum_of_positions(state: &RunState) -> i64 {
     state.positions.values().map(|position| position.0).sum()
 }
 
+fn is_at_end(state: &RunState, partition: TopicPartition, position: Offset) -> bool {
+    position >= state.cluster.readable_end(&partition)
+        || state.cluster.has_nothing_from(&partition, position)
+}
+
 /// A breach for each partition that one of `consumers` has not read to its end.
 fn behind(state: &RunState, consumers: &[Name]) -> Vec<(TopicPartition, Breach)> {
     let mut breaches = Vec::new();
@@ -291,8 +345,7 @@ fn behind(state: &RunState, consumers: &[Name]) -> Vec<(TopicPartition, Breach)>
             continue;
         }
 
-        let is_before_end = position < state.cluster.readable_end(&partition);
-        if is_before_end && !state.cluster.has_nothing_from(&partition, position) {
+        if !is_at_end(state, partition, position) {
             breaches.push((partition, Breach::ConsumerBehind { consumer, position }));
         }
     }

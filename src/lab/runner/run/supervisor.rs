@@ -116,9 +116,9 @@ impl Supervisor {
         self.enter(Phase::Healed);
         let deadline = self.testbed.now() + PHASE_MAX;
         self.heal(&mut nemesis, remote.as_mut(), deadline).await?;
-        self.recover(deadline, duration.is_none()).await?;
+        self.recover(deadline).await?;
         if let Some(remote) = &remote {
-            remote.finish(duration.is_none()).await?;
+            remote.finish().await?;
         }
         if let Some(finish) = commands {
             finish.await;

@@ -111,7 +111,11 @@ impl Supervisor {
     }
 
     fn is_idle(&self, nemesis: &Nemesis, remote: Option<&Remote<'_>>) -> bool {
-        let are_clients_done = self.recorder.state().busy.is_empty();
+        // A producer that a fault without a length keeps down returns only when the run heals.
+        let are_clients_done = {
+            let state = self.recorder.state();
+            state.busy.iter().all(|client| state.crashes.keeping_down(*client).is_some())
+        };
         are_clients_done && !remote.is_some_and(Remote::is_busy) && nemesis.is_idle()
     }
 

@@ -3,7 +3,7 @@
 mod workload;
 
 use faultline_client::{
-    ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState,
+    ClientError, ConsumerGroupMetadata, Outcome, ProducerRecord, RecordId, TransactionState, Wait,
 };
 use faultline_config::ProducerConfig;
 use faultline_judge::reference::Sight;
@@ -116,6 +116,11 @@ impl Writer {
         self.producer.may_have_committed()
     }
 
+    /// Adds what its producer waits for.
+    pub fn waits(&self, now: Time, waits: &mut Vec<Wait>) {
+        self.producer.waits(now, waits);
+    }
+
     /// Begins a transaction of these records.
     pub fn begin(&mut self, now: Time, writes: Vec<Write>) {
         assert!(self.is_ready(), "one transaction at a time");
@@ -214,6 +219,7 @@ impl Writer {
                         && let Some((group, offsets)) = self.unsent_offsets.clone()
                     {
                         self.unsent_offsets = None;
+                        self.trace(now, TransactionCall::SendOffsets);
                         self.producer.send_offsets_to_transaction(now, group, offsets, net);
                     } else {
                         self.end_transaction(now, end, net);

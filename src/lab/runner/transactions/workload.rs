@@ -11,7 +11,6 @@ use faultline_world::{Endpoint, Event, Process, Time, World};
 
 use super::{End, Writer};
 use crate::clients::Clients;
-use crate::crashes::Crash;
 use crate::recorder::{Recorder, Write};
 use crate::workload::{Arrivals, ProduceSpec};
 
@@ -108,13 +107,14 @@ impl TransactionalProcess {
         self.writer.poll(now, self.spec.topic.as_str(), new, net);
     }
 
-    fn crash(&self) -> Option<Crash> {
-        self.recorder.state().crashes.of(self.spec.name)
-    }
-
     /// Whether its clients may handle an event. A crash may have begun since its last step.
     fn is_alive(&self) -> bool {
-        !self.awaits_end_of_crash && self.crash().is_none()
+        !self.awaits_end_of_crash && self.recorder.state().crashes.of(self.spec.name).is_none()
+    }
+
+    /// Whether it only finishes its open transaction.
+    fn is_closing(&self) -> bool {
+        self.recorder.state().crashes.is_stopping(self.spec.name)
     }
 
     fn finish(&mut self) {
@@ -166,17 +166,25 @@ impl TransactionalProcess {
             return self.finish();
         }
 
-        if let Some(crash) = self.crash() {
+        if self.is_alive() && self.restart_at.is_none() && self.is_closing() {
+            self.run_transactions(now, net);
+        }
+        let is_flushed = !self.writer.is_open;
+        let end = self.recorder.state().crashes.take_end(self.spec.name, is_flushed);
+        if let Some(end) = end {
             if !self.awaits_end_of_crash {
                 self.writer.crash(now);
             }
             self.awaits_end_of_crash = true;
-            if !crash.restarts {
-                self.finish();
+            if !end.restarts {
+                return self.finish();
             }
-            return;
         }
 
+        let is_kept_down = self.recorder.state().crashes.keeping_down(self.spec.name).is_some();
+        if self.finished || (self.awaits_end_of_crash && is_kept_down) {
+            return;
+        }
         if self.awaits_end_of_crash || self.restart_at.is_some_and(|at| at <= now) {
             self.awaits_end_of_crash = false;
             self.restart_at = None;
@@ -230,7 +238,7 @@ impl TransactionalProcess {
                 return;
             } else if stops || self.sent >= self.spec.load.records {
                 return self.finish();
-            } else if self.writer.is_ready() && self.due() <= now {
+            } else if self.writer.is_ready() && self.due() <= now && !self.is_closing() {
                 self.transactions += 1;
                 self.writer.begin(now, self.next_writes(now));
             } else {

@@ -180,23 +180,30 @@ impl ProduceProcess {
         !self.is_down() && self.recorder.state().crashes.of(self.spec.name).is_none()
     }
 
-    /// Ends the program when a fault crashes it. After that fault it continues with its next
-    /// record, because it has stored no position.
-    fn follow_crash(&mut self, now: Time) {
-        let crash = self.recorder.state().crashes.of(self.spec.name);
-        match crash {
-            Some(crash) if !self.is_down() || !crash.restarts => {
-                self.awaits_end_of_crash = crash.restarts;
-                self.exit(now);
-            }
-            None if self.awaits_end_of_crash => {
-                self.awaits_end_of_crash = false;
-                self.has_failed = false;
-                self.producer = self.clients.producer(&self.world, self.spec.config.clone());
-                self.process = self.recorder.new_process(now, self.spec.name);
-            }
-            Some(_) | None => {}
+    /// Ends the program when a fault crashes or stops it. After that fault it continues with its
+    /// next record, because it has stored no position.
+    fn follow_faults(&mut self, now: Time) {
+        let is_flushed = self.outstanding.count == 0 || self.exits_at().is_some_and(|at| at <= now);
+        let end = self.recorder.state().crashes.take_end(self.spec.name, is_flushed);
+        if let Some(end) = end
+            && (!self.is_down() || !end.restarts)
+        {
+            self.awaits_end_of_crash = end.restarts;
+            self.exit(now);
         }
+
+        let is_kept_down = self.recorder.state().crashes.keeping_down(self.spec.name).is_some();
+        if self.awaits_end_of_crash && !is_kept_down {
+            self.awaits_end_of_crash = false;
+            self.has_failed = false;
+            self.producer = self.clients.producer(&self.world, self.spec.config.clone());
+            self.process = self.recorder.new_process(now, self.spec.name);
+        }
+    }
+
+    /// Whether it only waits for the results of its sends, as in `close()`.
+    fn is_closing(&self) -> bool {
+        self.recorder.state().crashes.is_stopping(self.spec.name)
     }
 
     fn exits_at(&self) -> Option<Time> {
@@ -214,11 +221,22 @@ impl ProduceProcess {
 
     fn step(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
-        self.follow_crash(now);
+        if self.recorder.state().stop_sending {
+            let never_expires =
+                self.spec.config.delivery_timeout >= Duration::from_millis(i32::MAX as u64);
+            if never_expires && self.stopped_at.is_none() {
+                self.stopped_at = Some(now + STOPPED_AFTER);
+            }
+        }
+        if self.is_closing() && self.is_alive() {
+            self.resend_failed_records(now, net);
+        }
+        self.follow_faults(now);
+
         let restarting = self.source.take_if(|source| source.is_down && source.due <= now);
         if let Some(source) = restarting {
             self.resume(source, now, net);
-        } else if self.is_down() {
+        } else if self.is_down() || self.is_closing() {
             if self.next_send_at().is_some_and(|at| at <= now) {
                 self.block(now);
             }
@@ -232,11 +250,6 @@ impl ProduceProcess {
         }
         if self.recorder.state().stop_sending {
             self.spec.load.records = self.sent;
-            let never_expires =
-                self.spec.config.delivery_timeout >= Duration::from_millis(i32::MAX as u64);
-            if never_expires && self.stopped_at.is_none() {
-                self.stopped_at = Some(now + STOPPED_AFTER);
-            }
         }
 
         self.send_due_records(now, net);
@@ -268,7 +281,16 @@ impl ProduceProcess {
             self.arrivals.draw_next();
         }
 
-        // A resend may fail at once, so this repeats until none is left.
+        self.resend_failed_records(now, net);
+        if self.is_blocked {
+            self.is_blocked = false;
+            self.trace(now, SendEvent::Unblocked);
+        }
+    }
+
+    /// Records the producer's results. A resend may fail at once, so this repeats until none is
+    /// left.
+    fn resend_failed_records(&mut self, now: Time, net: &mut Endpoint) {
         loop {
             let to_resend = self.record_outcomes(now);
             if to_resend.is_empty() {
@@ -277,11 +299,6 @@ impl ProduceProcess {
             for sent in to_resend {
                 self.send(Sent { at: now, ..sent }, net);
             }
-        }
-
-        if self.is_blocked {
-            self.is_blocked = false;
-            self.trace(now, SendEvent::Unblocked);
         }
     }
 
@@ -306,7 +323,8 @@ impl ProduceProcess {
         self.recorder.state().note_waits(now, self.spec.name, &self.spec.topic, |waits| {
             if self.is_blocked {
                 waits.push(Wait::of(Awaited::Restart));
-            } else if self.outstanding.count > 0 {
+            }
+            if self.outstanding.count > 0 {
                 self.producer.waits(now, waits);
             }
         });

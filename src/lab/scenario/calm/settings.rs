@@ -123,6 +123,10 @@ pub fn required_of_client(workload: &Workload, variant: &Variant) -> Required {
         required.push(("request.timeout.ms", "2000"));
     }
 
+    if workload.output().is_some() {
+        required.push(("producer.socket.connection.setup.timeout.ms", "1000"));
+        required.push(("producer.request.timeout.ms", "2000"));
+    }
     if workload.sharing().is_some_and(Sharing::is_record_limit) {
         // It asks one broker after another, and waits at each that has no records.
         required.push(("fetch.max.wait.ms", "100"));
@@ -293,7 +297,7 @@ fn is_plain_member(member: &Membership, poll_records: usize) -> bool {
     let has_fixed_times = member.ending.is_none_or(|ending| ending.leeway == Leeway::default())
         && member.seek.is_none_or(|seek| seek.leeway.is_zero());
     let has_plain_output = member.commit == CommitStyle::Transaction
-        && member.transaction_timeout == OUTPUT_TIMEOUT
+        && member.output.as_ref().is_some_and(|it| it.config.transaction_timeout == OUTPUT_TIMEOUT)
         && member.seek.is_none();
 
     poll_work <= POLL_WORK_MAX

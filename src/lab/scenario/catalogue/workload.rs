@@ -273,10 +273,11 @@ keys! {
     "window" for Members: Integer(1, 1_000_000), Means("none"), like 10
         => |client| client.member()?.window;
     /// writes a record to this topic for each one that it processes, one transaction for each poll.
-    /// The work on later records of a poll counts against the `transaction.timeout.ms` in its
-    /// `config`. Its other settings, such as `request.timeout.ms`, reach only its consumer: the
-    /// producer keeps Java's defaults. Needs `commit = "transaction"` or `commit = "after"`
-    "output" for Members: Text, Means("none"), like "invoices" => |client| client.member()?.output;
+    /// The work on later records of a poll counts against `transaction.timeout.ms`. A key of its
+    /// `config` reaches its consumer, its producer, or both if both have it. The prefix `consumer.`
+    /// or `producer.` chooses one. Needs `commit = "transaction"` or `commit = "after"`
+    "output" for Members: Text, Means("none"), like "invoices"
+        => |client| client.workload.output()?.topic;
     /// the name of your own program, which takes this workload's place in a test
     /// ([library.md](../guides/library.md))
     "program": Text, Means("none"), like "invoices" => |client| client.workload.program();
@@ -321,8 +322,10 @@ keys! {
     /// this many clients, each with a name of its own. Producers share the records and the rate,
     /// and the members of a `group` share the partitions
     "clients": Integer(1, 1_000), Is("1"), like 8;
-    /// the rack that the client runs in. A fault that hits the rack also hits the client
-    "rack": Text, Means("none"), like "a" => |client| client.rack;
+    /// the rack that the client runs in, or a list of racks that the `clients` take in turn:
+    /// `rack = ["a", "b", "c"]`. A fault that hits the rack also hits the client
+    "rack": Custom(|| json!({"type": ["string", "array"], "items": {"type": "string"}})),
+        Means("none"), like "a" => |client| client.rack;
     /// when it begins. A member of a group without it
     /// [is running already](../tutorial/write-a-scenario.md#groups-at-time-zero),
     /// and one with "0s" has yet to join.

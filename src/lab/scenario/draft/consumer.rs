@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use faultline_config::ClientProfile;
+
 use super::{Draft, Kind, report_unknown_topic};
+use crate::Output;
 use crate::catalogue::{self, Clients};
 use crate::diagnostics::Diagnostics;
 use crate::model::{CommitStyle, Ending, Leeway, Membership, Pause, Seek, SeekTo};
@@ -78,7 +81,7 @@ fn output(
     commit: CommitStyle,
     draft: &Draft,
     diagnostics: &mut Diagnostics,
-) -> Option<Option<String>> {
+) -> Option<Option<Box<Output>>> {
     let Some(topic) = section.text("output", diagnostics) else {
         if commit == CommitStyle::Transaction {
             section.require("output", "\"invoices\"", diagnostics);
@@ -96,7 +99,9 @@ fn output(
             .help("set `commit = \"transaction\"` or `commit = \"after\"`");
     }
     report_unknown_topic(&topic, draft, diagnostics);
-    Some(Some(topic.value))
+
+    // Each variant gives the producer its library and its settings.
+    Some(Some(Box::new(Output::new(topic.value, ClientProfile::java(), None))))
 }
 
 /// Reads `end`, `end-at` and `back-after`. Returns `Some(None)` if the member does not end.

@@ -21,7 +21,8 @@ use itertools::Itertools as _;
 
 pub(crate) use self::axes::{axes, is_edited_axis, normalize};
 pub(crate) use self::cluster::{cluster, replication_factor, topics_of};
-pub(crate) use self::config::{find_setting, report_config, same_key, settings, to_map};
+pub use self::config::without_ignored_keys;
+pub(crate) use self::config::{changes, find_setting, report_config, same_key, settings, to_map};
 use crate::catalogue::{CLUSTER, TOP};
 use crate::diagnostics::Diagnostics;
 use crate::model::{Cluster, Membership, ProduceLoad};
@@ -111,6 +112,8 @@ pub(crate) struct WorkloadDraft {
     /// The library from `client`, or else the one that wrote the file of `properties`.
     pub client: Option<&'static ClientProfile>,
     pub config: Vec<Setting>,
+    /// The settings of the producer of a member with `output`.
+    pub output_config: Vec<Setting>,
     pub kind: Kind,
     pub span: Range<usize>,
 }

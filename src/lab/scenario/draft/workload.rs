@@ -60,9 +60,13 @@ pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut
             None => (program, None),
         };
         let clients = section.whole("clients", diagnostics).map_or(1, |n| n.value as u64);
+        let racks = machines::client_racks(section, &draft.cluster, diagnostics);
         match workload(section, name, command, scope, draft, diagnostics) {
             Some(workload) => {
-                draft.workloads.extend(clients_of(&workload, clients, *earlier_clients))
+                let mut racks = racks.iter().cycle();
+                for client in clients_of(&workload, clients, *earlier_clients) {
+                    draft.workloads.push(WorkloadDraft { rack: racks.next().cloned(), ..client });
+                }
             }
             None => draft.workloads_are_complete = false,
         }
@@ -106,6 +110,19 @@ fn workload(
     let start = start(section, scope, draft, diagnostics);
 
     let config = settings(section, "the workload's config", scope, diagnostics);
+    let mut output_config = Vec::new();
+    if scope == Scope::Consumer && section.has("output") {
+        output_config = settings(section, "the workload's config", Scope::Producer, diagnostics);
+    }
+    if let Some(Setting { key, .. }) =
+        find_setting(&output_config, "transactional.id", Scope::Producer)
+    {
+        diagnostics
+            .add(&key.span, "each member with an `output` has its own `transactional.id`")
+            .help(
+                "remove this key. The id of consumer-1 in the group billing is billing-consumer-1",
+            );
+    }
     if let Some(Setting { value: id, .. }) = find_setting(&config, INSTANCE_ID, scope) {
         check_name(&Text::elsewhere(id.value.clone(), id.span.clone()), INSTANCE_ID, diagnostics);
     }
@@ -136,7 +153,6 @@ fn workload(
     if topics.is_empty() && !section.is("kind", "companion") {
         return None;
     }
-    let rack = machines::client_rack(section, &draft.cluster, diagnostics);
     for topic in &topics {
         let is_unknown = report_unknown_topic(topic, draft, diagnostics);
         if is_unknown {
@@ -164,9 +180,10 @@ fn workload(
         name: name.unwrap_or_default(),
         topics,
         start,
-        rack,
+        rack: None,
         client,
         config,
+        output_config,
         kind: kind?,
         span: section.span.clone(),
     })

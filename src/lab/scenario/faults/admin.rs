@@ -14,7 +14,7 @@ use itertools::Itertools as _;
 use super::{Action, ActionSyntax, Names, ReadAction, checked};
 use crate::catalogue::PARTITIONS_MAX;
 use crate::diagnostics::Diagnostics;
-use crate::draft::{replication_factor, settings, to_map};
+use crate::draft::{changes, replication_factor, to_map};
 use crate::expression;
 use crate::model::{Fault, Target, Topic, Variant};
 use crate::table::{Section, Text};
@@ -220,7 +220,7 @@ fn changed_settings(
 
     let before = diagnostics.len();
     section.require("config", EXAMPLE, diagnostics);
-    let settings = settings(section, "the fault's config", scope, diagnostics);
+    let settings = changes(section, scope, diagnostics);
     if diagnostics.len() > before {
         return None;
     }
@@ -322,7 +322,7 @@ fn of_node(
 
 fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(AdminAction, String)> {
     let before = diagnostics.len();
-    let settings = settings(section, "the fault's config", Scope::Broker, diagnostics);
+    let settings = changes(section, Scope::Broker, diagnostics);
     if settings.is_empty() && diagnostics.len() == before {
         section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", diagnostics);
     }

@@ -45,7 +45,7 @@ pub(super) use names::{BadReference, Names, checked};
 pub use network::{Messages, NetworkAction, Rejection};
 pub(super) use network::{between, loss, requests};
 pub use process::{ProcessAction, Roll};
-pub(super) use process::{STOPS, STOPS_OF_MEMBERS};
+pub(super) use process::{STOPS, STOPS_OF_CLIENTS};
 
 use crate::diagnostics::{Diagnostics, line_and_column};
 use crate::draft::{Draft, Kind};

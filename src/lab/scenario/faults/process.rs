@@ -10,7 +10,7 @@ use faultline_world::sim::{Load, Survivors};
 use super::network::needed_bandwidth;
 use super::{ActionSyntax, Cycle, Machines, Strike, WrongTarget, disk};
 use crate::diagnostics::Diagnostics;
-use crate::draft::{Draft, Kind, WorkloadDraft, settings, to_map};
+use crate::draft::{Draft, Kind, WorkloadDraft, changes, to_map};
 use crate::model::{Fault, Target};
 use crate::table::{Section, Text};
 
@@ -98,13 +98,14 @@ impl Roll {
 
 actions! {
     ProcessAction:
-    /// the process is killed, and the page cache survives; it starts again after `for`. A producer
-    /// or a member without `for` never returns
+    /// the process is killed, and the page cache survives; it starts again after `for`. Without
+    /// `for`, a client that the fault names never returns, and one in a rack returns when the run
+    /// heals
     Self::Crash => "crash", ["target"], ["for"];
     /// the machine falls silent and loses what was neither flushed nor written back, except what
     /// survives by chance; power returns after `for`
     Self::PowerLoss(_) => "power-loss", ["target"], ["pages", "entries", "for"];
-    /// a stopped server or member is started; a running one is killed first
+    /// a stopped server or client is started; a running one is killed first
     Self::Restart { .. } => "restart", ["target"], ["config"];
     /// the process is killed and started again, over and over
     Self::CrashLoop { .. } => "crash-loop", ["target", "period", "duty"], ["count", "for"];
@@ -116,7 +117,8 @@ actions! {
     /// never returns, and keeps its replicas until a `reassign`
     Self::ChangeId { .. } => "change-id", ["target", "new-id"], [];
     /// a clean stop (SIGTERM). A broker hands over its partitions and flushes its logs. A member
-    /// finishes its batch and closes its consumer. Either starts again after `for`
+    /// finishes its batch and closes its consumer. A producer waits for the results of its sends.
+    /// Each starts again after `for`
     Self::ControlledShutdown => "controlled-shutdown", ["target"], ["for"];
     /// `brokers`, `controllers` or the members of a `group(…)` are stopped cleanly and started
     /// again, one after another. The next one waits until the last one is back in sync, or has its
@@ -154,9 +156,9 @@ pub(crate) const STOPS: &[&str] = &[
     "rolling-restart",
 ];
 
-/// Those of them that can hit the members of groups. Our own producers can only crash.
-pub(crate) const STOPS_OF_MEMBERS: &[&str] =
-    &["crash", "restart", "controlled-shutdown", "rolling-restart"];
+/// Those of them that can hit simulated clients.
+pub(crate) const STOPS_OF_CLIENTS: &[&str] =
+    &["crash", "power-loss", "restart", "controlled-shutdown", "rolling-restart"];
 
 /// Reads the action. Also returns the text that a report shows after the target.
 pub(super) fn read(
@@ -173,7 +175,7 @@ pub(super) fn read(
         }
         "restart" => {
             let before = diagnostics.len();
-            let settings = settings(section, "the fault's config", Scope::Broker, diagnostics);
+            let settings = changes(section, Scope::Broker, diagnostics);
             if diagnostics.len() > before {
                 return None;
             }
@@ -275,8 +277,7 @@ pub(super) fn check_new_ids(
 }
 
 impl ProcessAction {
-    /// Most faults can stop a user's code. A simulated client can crash, and a member can also be
-    /// stopped and restarted.
+    /// Most faults can stop a user's code. A simulated client can crash, stop and restart.
     fn check_client(&self, client: &WorkloadDraft) -> Option<WrongTarget> {
         const FOR_SERVERS: &str =
             "a client is not a server: this fault is for brokers and the controller";
@@ -288,25 +289,20 @@ impl ProcessAction {
             return None;
         }
 
-        let is_member = matches!(client.kind, Kind::Consume { membership: Some(_), .. });
-        if is_member && matches!(self, ProcessAction::Restart { config } if !config.is_empty()) {
+        if matches!(self, ProcessAction::Restart { config } if !config.is_empty()) {
             return Some((
                 "only a broker can get another `config` at a restart",
                 "remove `config`",
             ));
         }
-        if is_member && STOPS_OF_MEMBERS.contains(&self.name()) {
-            return None;
-        }
-
-        if *self != ProcessAction::Crash {
-            let help = "a client can `crash`. The member of a group also takes `restart` and \
-                        `controlled-shutdown`";
+        if !STOPS_OF_CLIENTS.contains(&self.name()) {
+            let help = "a client takes `crash`, `power-loss`, `restart` and `controlled-shutdown`";
             return Some((FOR_SERVERS, help));
         }
+
         match &client.kind {
             Kind::Consume { membership: None, .. } => Some((
-                "the crash of a consumer without a group is not simulated",
+                "the end of a consumer without a group is not simulated",
                 "give it a `group`, which keeps its position",
             )),
             Kind::Produce { load, .. } if load.is_past => Some((

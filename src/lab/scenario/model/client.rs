@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use faultline_config::ProducerConfig;
 use faultline_world::Rng;
 
 use super::fault::{Leeway, up_to};
-use crate::{ErrorHandling, OnSendError};
+use crate::{ErrorHandling, OnSendError, Output};
 
 /// The records that a producer sends.
 #[derive(Clone, Debug, PartialEq)]
@@ -152,10 +151,8 @@ pub struct Membership {
     pub checkpoint_interval: Duration,
     /// The member prints the average and the maximum of every n records.
     pub window: Option<usize>,
-    /// The member writes a record to this topic for each one that it processes.
-    pub output: Option<String>,
-    /// The `transaction.timeout.ms` of the producer that writes the output.
-    pub transaction_timeout: Duration,
+    /// The member writes a record for each one that it processes.
+    pub output: Option<Box<Output>>,
 }
 
 impl Membership {
@@ -176,15 +173,11 @@ impl Membership {
             checkpoint_interval: Membership::CHECKPOINT_INTERVAL,
             window: None,
             output: None,
-            transaction_timeout: ProducerConfig::default().transaction_timeout,
         }
     }
 
     /// The default of Connect's `offset.flush.interval.ms`.
     pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-
-    /// The one key of its producer that a member with an `output` takes.
-    pub const TIMEOUT_KEY: &str = "transaction.timeout.ms";
 
     /// Returns the `transactional.id` of the member with this name, if it has an `output`.
     pub fn transactional_id(&self, member: &str) -> Option<String> {

@@ -201,6 +201,24 @@ pub(super) fn up_to(most: Duration, rng: &mut Rng) -> Duration {
 }
 
 impl Fault {
+    /// Whether a client that it has ended starts again when it ends, or when the run heals. Only a
+    /// fault without a length that names the client itself is final.
+    pub fn lets_clients_return(&self) -> bool {
+        self.duration.is_some()
+            || self.action.roll().is_some()
+            || matches!(self.target, Some(Target::Rack(_)))
+    }
+
+    /// Whether the processes of its machines do not run while it lasts.
+    pub fn keeps_machines_down(&self) -> bool {
+        use crate::ProcessAction::{ControlledShutdown, Crash, CrashLoop, PowerLoss};
+        matches!(
+            self.action,
+            Action::Process(Crash | CrashLoop { .. } | PowerLoss(_) | ControlledShutdown)
+                | Action::Disk { what: crate::DiskAction::Replace, .. }
+        )
+    }
+
     /// Returns a fault that comes from no file. `start` is the trigger and the delay after it.
     pub fn generated(
         start: (When, Duration),

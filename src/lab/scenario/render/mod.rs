@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::{Scope, canonical_name};
 use faultline_protocol::defect::Defect;
+use faultline_world::name::Name;
 pub use quantity::format_duration;
 use value::quoted;
 pub(super) use value::{ToToml, Verbatim, non_empty, scalar};
@@ -25,6 +26,7 @@ use super::model::{Axis, Cluster, Comparison, Expectation, Scenario, Variant};
 use super::overrides::targets_of;
 use super::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
 use super::workload::Workload;
+use crate::output;
 
 /// The values of a configuration by key.
 type Entries = BTreeMap<&'static str, String>;
@@ -188,7 +190,14 @@ fn client(scenario: &Scenario, index: usize) -> Client {
         defaults.remove("acks");
     }
     let mut config = settings(scope, &defaults, &entries, &scenario.matrix);
-    config.retain(|key, _| all().any(|other| other.client().is_some_and(|client| client.has(key))));
+    config.retain(|key, _| {
+        let (plain, scopes) = output::owners(key);
+        let library = |other: &Workload| match other.output() {
+            Some(output) if scopes == [Scope::Producer] => Some(output.config.client),
+            _ => other.client(),
+        };
+        all().filter_map(library).any(|library| library.has(plain))
+    });
     if all().all(is_idempotence_implied) {
         config.remove("enable.idempotence");
     }
@@ -204,13 +213,40 @@ fn client(scenario: &Scenario, index: usize) -> Client {
     };
 
     // A file that sets only the first backoff also makes it the longest.
-    if config.contains_key("reconnect.backoff.ms") {
-        let max = "reconnect.backoff.max.ms";
-        config.insert(max, entries[0][max].clone());
+    for (first, longest) in [
+        ("reconnect.backoff.ms", "reconnect.backoff.max.ms"),
+        ("producer.reconnect.backoff.ms", "producer.reconnect.backoff.max.ms"),
+    ] {
+        if config.contains_key(first) {
+            config.insert(longest, entries[0][longest].clone());
+        }
+    }
+    if workload.output().is_some() {
+        config = with_prefixes(config);
     }
 
     let rack = scenario.variants[0].cluster.client_racks.get(workload.name()).cloned();
     Client { workload, library, rack, acks: config.remove("acks"), config }
+}
+
+/// In the `config` of a member with `output`, a key without a prefix reaches both of its clients.
+fn with_prefixes(entries: Entries) -> Entries {
+    let mut config = entries.clone();
+    for (key, value) in entries {
+        let (_, scopes) = output::owners(key);
+        if scopes.len() < 2 {
+            continue;
+        }
+
+        let of_producer = output::key_for(Scope::Producer, key);
+        if config.get(of_producer.as_str()) == Some(&value) {
+            config.remove(of_producer.as_str());
+        } else {
+            config.remove(key);
+            config.insert(Name::of(&output::key_for(Scope::Consumer, key)).as_str(), value);
+        }
+    }
+    config
 }
 
 /// Whether a producer's other settings switch its idempotence off, and its file left that to them.

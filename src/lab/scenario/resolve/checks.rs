@@ -8,7 +8,7 @@ use super::{AxisValue, CHECKED, apply, origin};
 use crate::diagnostics::{Diagnostics, did_you_mean};
 use crate::draft::{Draft, Kind, report_config};
 use crate::expect::{ExpectDraft, contradiction};
-use crate::model::{Cluster, Membership, Variant};
+use crate::model::{Cluster, Variant};
 use crate::table::Section;
 use crate::vocabulary::INSTANCE_ID;
 use crate::{Action, ProcessAction, Workload, faults};
@@ -75,14 +75,16 @@ pub(super) fn check_transaction_timeouts(
     point: &[AxisValue<'_>],
     diagnostics: &mut Diagnostics,
 ) {
-    const KEY: &str = Membership::TIMEOUT_KEY;
+    const KEY: &str = "transaction.timeout.ms";
     for (written, workload) in draft.workloads.iter().zip(workloads) {
         let Some(timeout) = workload.transaction_timeout() else { continue };
         let timeout_ms = timeout.as_millis();
         let limit_ms = broker.transactions.timeout_max.as_millis();
         if timeout_ms > limit_ms {
-            let span = origin(KEY, Scope::Producer, &written.config, point)
-                .unwrap_or_else(|| written.span.clone());
+            let config =
+                if workload.output().is_some() { &written.output_config } else { &written.config };
+            let span =
+                origin(KEY, Scope::Producer, config, point).unwrap_or_else(|| written.span.clone());
             diagnostics
                 .add(
                     &span,

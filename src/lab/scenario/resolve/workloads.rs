@@ -8,7 +8,7 @@ use faultline_config::{ClientProfile, ConsumerConfig, ProducerConfig, Scope, Tra
 use super::{AxisValue, CHECKED, release, report_conflict};
 use crate::clients::{self, Written};
 use crate::diagnostics::Diagnostics;
-use crate::draft::{Draft, Kind, WorkloadDraft, same_key};
+use crate::draft::{Draft, Kind, Setting, WorkloadDraft, same_key};
 use crate::model::{CommitStyle, Membership};
 use crate::vocabulary::{ACKS_AXIS, CLIENT, INSTANCE_ID};
 use crate::workload::{consumer_defaults, producer_defaults};
@@ -85,7 +85,6 @@ fn consumer(
 
     let defaults = consumer_defaults(library, release(draft, point));
     let mut config = ConsumerConfig { client_id: written.name.clone(), ..defaults };
-    let mut writer = library.producer();
     for (key, value) in &settings {
         match *key {
             INSTANCE_ID => {}
@@ -93,7 +92,6 @@ fn consumer(
                 let sharing = sharing.as_mut().expect("it takes the key");
                 sharing.settings.insert(key.name, (*value).to_owned());
             }
-            Membership::TIMEOUT_KEY => writer.set(key, value).expect(CHECKED),
             _ => config.set(key, value).expect(CHECKED),
         }
     }
@@ -107,8 +105,8 @@ fn consumer(
         if membership.commit != CommitStyle::Automatic && !is_set("enable.auto.commit") {
             config.enable_auto_commit = false;
         }
-        if membership.output.is_some() {
-            membership.transaction_timeout = writer.transaction_timeout;
+        if let Some(output) = &mut membership.output {
+            output.config = producer_of_output(written, draft, point, diagnostics);
         }
     }
     if let Err(error) = config.validate(is_set) {
@@ -127,6 +125,43 @@ fn consumer(
             Role::ShareMember { topic, config, membership, sharing }
         }
     }
+}
+
+/// Configures the transactional producer of a member with `output`.
+fn producer_of_output(
+    written: &WorkloadDraft,
+    draft: &Draft,
+    point: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) -> ProducerConfig {
+    let scope = Scope::Producer;
+    let mut library = library(written, point);
+    if !library.has("transactional.id") {
+        let note = format!("{} has no transactions, so Java writes its `output`.", library.name);
+        diagnostics.note_once(note);
+        library = ClientProfile::java();
+    }
+
+    let compared = compared_libraries(written, draft);
+    let mut config = producer_defaults(library, release(draft, point));
+    let mut keys = Vec::new();
+    for Setting { key, value } in &written.output_config {
+        let setting =
+            Written { scope, key: &key.value, value: &value.value, span: key.span.clone() };
+        if clients::check_setting(library, &compared, setting, diagnostics) {
+            config.set(&key.value, &value.value).expect(CHECKED);
+            keys.push(&key.value);
+        }
+    }
+    let is_set = |key: &str| keys.iter().any(|own| same_key(own, key, Some(scope)));
+    settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+
+    config.transactional_id.clone_from(&written.name);
+    if let Err(error) = config.settle(is_set) {
+        report_conflict(&error, scope, &written.output_config, point, &written.span, diagnostics);
+    }
+    config.transactional_id.clear();
+    config
 }
 
 /// Returns the workload's own client library, or else that of the matrix, or else Java's.
@@ -181,11 +216,7 @@ fn requested_settings<'a>(
     point: &[AxisValue<'a>],
 ) -> Vec<Written<'a>> {
     let mut settings = Vec::new();
-    let mut add = |key, value, span| {
-        // A member with an output also has a producer, which takes the transaction timeout.
-        let scope = if key == Membership::TIMEOUT_KEY { Scope::Producer } else { scope };
-        settings.push(Written { scope, key, value, span });
-    };
+    let mut add = |key, value, span| settings.push(Written { scope, key, value, span });
 
     // Only an axis that the file has written replaces the `acks` of a producer.
     let acks = point.iter().find(|axis| axis.name == ACKS_AXIS && scope == Scope::Producer);

@@ -97,7 +97,54 @@ const IN_OTHER_UNITS: &[(&str, &str, i64)] = &[
     ("log.roll.hours", "log.roll.ms", 3_600_000),
 ];
 
+/// Whether a key of brokers sets another one in a larger unit.
+pub(crate) fn has_other_unit(key: &str) -> bool {
+    IN_OTHER_UNITS.iter().any(|(other, ..)| *other == key)
+}
+
+/// Converts a setting that [`has_other_unit`], and returns any other one as it is.
+pub(crate) fn to_milliseconds(key: &str, value: String) -> (String, String) {
+    let Some((_, in_ms, factor)) = IN_OTHER_UNITS.iter().find(|(other, ..)| *other == key) else {
+        return (key.to_owned(), value);
+    };
+    match value.parse::<i64>() {
+        Ok(number @ 0..) => ((*in_ms).to_owned(), number.saturating_mul(*factor).to_string()),
+        _ => ((*in_ms).to_owned(), value),
+    }
+}
+
+/// Whether the `config` of a scenario may have a key that gets this error. Unlike a file of
+/// properties, it was written for this run. So a key that is misspelt or in the wrong table is a
+/// mistake.
+pub(crate) fn may_ignore(key: &str, error: &ConfigError) -> bool {
+    match error {
+        ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => false,
+        ConfigError::NotModelled { .. } => true,
+        ConfigError::Unknown { .. } if is_among(HARMLESS, key) || is_among(ELSEWHERE, key) => true,
+        ConfigError::Unknown { suggestion, belongs_to, .. } => {
+            let is_misspelt =
+                suggestion.is_some_and(|meant| strsim::damerau_levenshtein(key, meant) <= 3);
+            key.contains('.') && belongs_to.is_empty() && !is_misspelt && !matters(key)
+        }
+    }
+}
+
 impl Sorter {
+    /// Remembers a key that [`may_ignore`] allows.
+    pub(crate) fn ignore(&mut self, scope: Scope, key: &str) {
+        let sorted = self.sort_one(scope, 0, key, "");
+        debug_assert_eq!(sorted, Ok(None), "{key} is ignored");
+    }
+
+    /// As [`Sorter::notes`], with one for the harmless keys.
+    pub(crate) fn all_notes(&self, place: &str) -> Vec<String> {
+        let mut notes = self.notes(place);
+        if !self.harmless.is_empty() {
+            notes.push(format!("{place}: without influence here: {}", listed(&self.harmless)));
+        }
+        notes
+    }
+
     /// Returns the modelled settings under Java's names, and remembers the other keys.
     ///
     /// # Errors
@@ -114,15 +161,8 @@ impl Sorter {
         entries.sort_by_key(|entry| std::cmp::Reverse(unit(&entry.key)));
 
         let mut config = BTreeMap::new();
-        for Property { line, mut key, mut value } in entries {
-            if let Some((_, in_ms, factor)) = unit(&key).map(|at| IN_OTHER_UNITS[at]) {
-                let scaled =
-                    |number: i64| if number < 0 { number } else { number.saturating_mul(factor) };
-                key = in_ms.to_owned();
-                if let Ok(number) = value.parse() {
-                    value = scaled(number).to_string();
-                }
-            }
+        for Property { line, key, value } in entries {
+            let (key, value) = to_milliseconds(&key, value);
             if let Some(value) = self.sort_one(scope, line, &key, &value)? {
                 config.insert(canonical_name(scope, &key).to_owned(), value);
             }

@@ -44,7 +44,7 @@ const UNITS: &[(&str, i64)] = &[
 
 /// The keys that only librdkafka has, and that are not simulated.
 const LIBRDKAFKA_UNSIMULATED: &str = "socket.max.fails topic.metadata.refresh.fast.* \
-    topic.metadata.refresh.sparse topic.metadata.propagation.max.ms queue.buffering.max.messages \
+    topic.metadata.refresh.sparse topic.metadata.propagation.max.ms \
     queue.buffering.backpressure.threshold batch.num.messages enable.gapless.guarantee \
     sticky.partitioning.linger.ms delivery.report.only.error queued.min.messages \
     queued.max.messages.kbytes fetch.error.backoff.ms fetch.queue.backoff.ms \

@@ -61,6 +61,7 @@ check-obstacle = {$kind ->
         } could not be read
     [faults-too-late] every fault began after all work had ended
     [never-ended] that time had not ended when the run did
+    [group-not-done] group {$group} had not finished its work when the run ended
     [share-group-unseen] the checks on polls do not see share consumers
     [keys-may-move] keys may move here, because the producers share no hash or the partitions change (`out-of-order` shows the harm to a group)
     [not-calm] the scenario is not calm, or its run did not reach its end

@@ -178,6 +178,8 @@ line-waited = {$client} {$awaited ->
     [memory] waited {$total_ms} for space in its buffer
     [producer-id] waited {$total_ms} for a producer id
     [transaction] waited {$total_ms} for its transaction coordinator
+    [offsets] waited {$total_ms} for its group coordinator to take the offsets of its transaction
+    [output] waited {$total_ms} for its output to be written
     [leader] waited {$total_ms} to learn the leader of {the-partition}
     [connection] waited {$total_ms} for a connection to {the-broker}
     [response] waited {$total_ms} for {the-broker} to respond

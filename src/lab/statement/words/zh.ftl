@@ -187,6 +187,8 @@ line-waited = {$client} 有 {$total_ms}{$awaited ->
     [memory] 在等待缓冲区空间
     [producer-id] 在等待生产者 ID
     [transaction] 在等待事务协调器
+    [offsets] 在等待组协调器接收其事务的 offset
+    [output] 在等待输出写入完成
     [leader] 在查找 {the-partition} 的 Leader
     [connection] 在等待与 {the-broker} 建立连接
     [response] 在等待 {the-broker} 的响应

@@ -259,10 +259,7 @@ impl GroupView {
                 let own = partitions.iter().filter(|it| topic_of(it) == topic).copied().collect();
                 return if has_moved { Some(Change::Owns(machine, own)) } else { None };
             }
-            (
-                TraceKind::Stopped { .. } | TraceKind::Member(MemberEvent::Ended { .. }),
-                Some(member),
-            ) => {
+            (TraceKind::Member(MemberEvent::Ended { .. }), Some(member)) => {
                 let has_moved = self.assign(now, member, &[]);
                 self.members[member].1.set(now, false);
                 return if has_moved { Some(Change::Owns(machine, Vec::new())) } else { None };

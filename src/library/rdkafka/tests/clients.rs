@@ -265,3 +265,22 @@ fn a_setting_that_is_not_simulated_is_an_error() {
          queue.buffering.max.ms=0";
     assert!(error(valid).contains("only a program of"), "{}", error(valid));
 }
+
+#[test]
+fn a_program_returns_when_its_crash_ends_at_the_latest_with_the_run() {
+    let starts = |crash: Fault| {
+        let scenario = with_orders(scenario()).fault(crash.at(Duration::from_secs(5)));
+        let (_, starts) = run_on(&["app"], scenario, |_, notes| async move {
+            notes.lock().unwrap().push(());
+            let consumer = member("");
+            while consumer.recv().await.is_ok() {}
+        });
+        starts.len()
+    };
+
+    let crash = || Fault::crash(Target::Client("app"));
+    assert_eq!(starts(crash()), 1);
+    for seconds in [24, 25, 26] {
+        assert_eq!(starts(crash().lasting(Duration::from_secs(seconds))), 2, "{seconds} s");
+    }
+}

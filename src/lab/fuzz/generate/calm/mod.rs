@@ -140,6 +140,9 @@ fn make_calm(variant: &mut Variant) {
             let workload = &mut variant.workloads[index];
             match &mut workload.role {
                 Role::Producer { config, .. } => config.set(key, value).expect(VALID),
+                Role::GroupMember { membership, .. } if key.starts_with("producer.") => {
+                    membership.output.as_mut().expect(VALID).set(key, value);
+                }
                 Role::ShareMember { sharing, .. } if key.starts_with("share.") => {
                     sharing.settings.insert(key, value.to_owned());
                 }

@@ -170,13 +170,6 @@ impl Groups {
         Some(DeliveryGuarantee { keeps_up: guarantee.keeps_up && !group.has_stalled, ..guarantee })
     }
 
-    /// Whether the members of some group may need longer than `max.poll.interval.ms`, or stand
-    /// still on purpose.
-    pub fn has_slow_group(&self) -> bool {
-        self.stable_groups().count() < self.groups.len()
-            || self.groups.values().any(|group| !group.paces.is_empty())
-    }
-
     /// Notes that a group need not become stable or reach the end until it has processed this
     /// record. A member keeps failing at it, or its work has outlasted the transaction.
     pub(super) fn note_stall(&mut self, group: &str, partition: TopicPartition, offset: Offset) {

@@ -121,26 +121,8 @@ impl Groups {
     /// Finds the partitions that groups have not read to the end, each with the number of offsets
     /// that are left.
     pub fn behind(&self, state: &ClusterState) -> Vec<(TopicPartition, u64, Breach)> {
-        Self::behind_of(self.stable_groups(), state)
-    }
-
-    /// Whether every group, however slow, has polled and finished all records that its running
-    /// members subscribe to.
-    pub fn are_done(&self, state: &ClusterState) -> bool {
-        self.are_idle() && Self::behind_of(self.groups.iter(), state).is_empty()
-    }
-
-    /// The number of records that groups have processed, each counted once.
-    pub fn processed_sum(&self) -> usize {
-        self.groups.values().flat_map(|group| group.processed.values()).map(BTreeSet::len).sum()
-    }
-
-    fn behind_of<'a>(
-        groups: impl Iterator<Item = (&'a String, &'a Group)>,
-        state: &ClusterState,
-    ) -> Vec<(TopicPartition, u64, Breach)> {
         let mut behind = Vec::new();
-        for (id, group) in groups {
+        for (id, group) in self.stable_groups() {
             for partition in group.subscribed() {
                 let Some(existing) = state.existing(partition).map(|existing| existing.id) else {
                     continue;
@@ -160,6 +142,11 @@ impl Groups {
             }
         }
         behind
+    }
+
+    /// The number of records that groups have processed, each counted once.
+    pub fn processed_sum(&self) -> usize {
+        self.groups.values().flat_map(|group| group.processed.values()).map(BTreeSet::len).sum()
     }
 
     /// Finds the acknowledged records that an at-least-once group has committed past without

@@ -77,7 +77,7 @@ impl Client {
     fn of_consumer(workload: &Workload, config: &ConsumerConfig) -> Client {
         let membership = workload.membership();
         let seek = membership.and_then(|membership| membership.seek);
-        let output = membership.and_then(|membership| membership.output.clone());
+        let output = workload.output().map(|output| output.topic.clone());
         Client {
             acks: output.as_ref().map(|_| Acks::All),
             is_idempotent: output.is_some(),

@@ -84,7 +84,9 @@ impl ClusterState {
         let has_failed_while_ending = match call {
             TransactionCall::Begin => !begun.awaited.iter().all(is_written),
             TransactionCall::Abort => begun.is_committing,
-            TransactionCall::Commit | TransactionCall::CommitSent => false,
+            TransactionCall::SendOffsets
+            | TransactionCall::Commit
+            | TransactionCall::CommitSent => false,
         };
         if has_failed_while_ending {
             Mark::BatchFailsDuringAbort.hit_if(call == TransactionCall::Begin);
@@ -99,6 +101,7 @@ impl ClusterState {
                     Begun { event: self.now.event, aborted: begun.aborted, ..Begun::default() };
                 legacy.clients.insert(id, client);
             }
+            TransactionCall::SendOffsets => {}
             TransactionCall::Commit => begun.is_committing = true,
             TransactionCall::CommitSent => begun.wants_commit = Some(true),
             TransactionCall::Abort => {
