@@ -280,3 +280,31 @@ fn a_group_that_never_gets_done_has_no_final_count_of_skipped_records() {
     let decided = text.replace("skipped = 0", "reprocessed = 0");
     assert_eq!(checked(&decided, "reprocessed").0, Check::Failed);
 }
+
+#[test]
+fn a_setting_that_a_stage_cannot_work_with_is_refused_or_fails_without_a_bug() {
+    let with = |setting: &str| {
+        format!(
+            "# A stage.
+            topic = [{{ name = 't', replicas = [[1]] }}, {{ name = 'o', replicas = [[1]] }}]
+            [[workload]]
+            kind = 'produce'
+            topic = 't'
+            records = 3
+            acks = 'all'
+            [[workload]]
+            kind = 'consume'
+            topic = 't'
+            group = 'g'
+            output = 'o'
+            commit = 'transaction'
+            config = {{ {setting} }}"
+        )
+    };
+
+    for setting in ["acks = '1'", "retries = 0", "'max.in.flight.requests.per.connection' = 10"] {
+        let error = parse("case", "", &with(setting)).expect_err(setting);
+        assert!(error.render(false, 120).contains("an idempotent producer needs"), "{setting}");
+    }
+    assert_eq!(judged(&with("'max.request.size' = 50")).0.metric("unprocessed"), 3);
+}

@@ -95,6 +95,13 @@ impl MemberProcess {
 
         let writer = self.writer.as_mut().expect("it has just written");
         writer.end(now, End::Committed, offsets, net);
+
+        // A transaction that fails without any wait would be repeated for ever in this instant.
+        if writer.planned().is_none() {
+            self.note_failed_output();
+            self.throw(now);
+            return false;
+        }
         true
     }
 

@@ -157,7 +157,7 @@ fn producer_of_output(
     settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
 
     config.transactional_id.clone_from(&written.name);
-    if let Err(error) = config.settle(is_set) {
+    if let Err(error) = config.settle(|key| key == "transactional.id" || is_set(key)) {
         report_conflict(&error, scope, &written.output_config, point, &written.span, diagnostics);
     }
     config.transactional_id.clear();

@@ -160,7 +160,7 @@ impl Server {
         });
         let changed = config.iter().filter(|(key, value)| defaults.get(*key) != Some(*value));
         lines.extend(changed.map(|(key, value)| format!("{key}={value}")));
-        lines.join("\n") + "\n"
+        lines.iter().map(|line| as_one_line(line) + "\n").collect()
     }
 
     /// Runs one process until it ends. An error continues a sentence about the machine.
@@ -357,5 +357,19 @@ impl Life<'_> {
         }
         nodes.recorder.notify();
         Ok(())
+    }
+}
+
+/// Escapes a line of a properties file, so that a value from a scenario cannot set another key.
+fn as_one_line(line: &str) -> String {
+    line.replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_value_cannot_begin_another_line() {
+        let line = super::as_one_line("broker.rack=a\r\nlog.dirs=/x\\");
+        assert_eq!(line, r"broker.rack=a\r\nlog.dirs=/x\\");
     }
 }
