@@ -72,7 +72,7 @@ impl Run {
         if self.variant.wrong_metric(figure.name()).is_some() {
             return None;
         }
-        self.report.figures.figure(figure)
+        self.report.figures.get(figure)
     }
 
     /// The value of a metric by its name in `[expect]`, for the checks that have no [`Figure`],
@@ -81,8 +81,8 @@ impl Run {
     /// # Errors
     /// If there is no such metric, or the run could not measure it. A zero would let a test pass by
     /// mistake.
-    pub fn metric(&self, name: &str) -> Result<u64, Error> {
-        if faultline_scenario::metric(name).is_none() {
+    pub fn metric_named(&self, name: &str) -> Result<u64, Error> {
+        if faultline_scenario::metric_info(name).is_none() {
             let nearest = faultline_config::nearest(name, METRICS.iter().map(|metric| metric.name));
             let hint =
                 nearest.map_or_else(String::new, |nearest| format!("; did you mean `{nearest}`?"));

@@ -183,7 +183,7 @@ fn the_showcase_itself_meets_its_expectations_under_many_seeds() {
     for seed in sample(4, 1..=200) {
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, seed, RunOptions::default());
-            let report = JudgedRun::figures(&scenario, variant, &outcome);
+            let report = JudgedRun::with_figures(&scenario, variant, &outcome);
             assert_eq!(report.conclusion.verdict, Verdict::AsExpected, "{}", problems(&report));
         }
     }

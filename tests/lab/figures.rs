@@ -63,7 +63,7 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
             let report = checked(&scenario, seed);
             let place =
                 format!("{path}, seed {seed}: {:?} {:?}", report.harms, report.conclusion.problems);
-            assert!(seconds.contains(&(report.figures.figure(figure).unwrap() / 1_000)), "{place}");
+            assert!(seconds.contains(&(report.figures.get(figure).unwrap() / 1_000)), "{place}");
             assert_eq!(report.conclusion.verdict, Verdict::AsExpected, "{place}");
             let mut answered = Vec::from_iter(report.answered().map(|it| it.harm));
             answered.dedup();
@@ -163,9 +163,8 @@ fn a_group_with_two_topics_has_the_time_without_reads_of_each() {
          {member}\ntopic = 'other'\n{member}\ntopic = 't'\nstart = '30s'"
     );
     let report = checked(&own(STEADY, &rest), 1);
-    let seconds = ["t", "other"].map(|topic| {
-        report.figures.figure_in(View::topic(topic), Figure::Stall).map(|ms| ms / 1_000)
-    });
+    let seconds = ["t", "other"]
+        .map(|topic| report.figures.get_in(View::topic(topic), Figure::Stall).map(|ms| ms / 1_000));
     assert!(matches!(seconds, [Some(29..35), Some(0..5)]), "{seconds:?}");
 }
 
@@ -185,7 +184,7 @@ fn a_queued_record_fails_in_the_words_of_its_library() {
 fn a_figure_without_a_sample_is_not_measured() {
     let report = checked(&own("records = 3\nacks = '0'", ""), 1);
     let figures = [Figure::WriteOutage, Figure::Stall, Figure::Latency, Figure::Lost];
-    assert_eq!(figures.map(|figure| report.figures.figure(figure)), [None, None, None, Some(0)]);
+    assert_eq!(figures.map(|figure| report.figures.get(figure)), [None, None, None, Some(0)]);
 }
 
 #[test]
@@ -221,7 +220,7 @@ fn overlook_wishes(outcome: &mut RunOutcome) {
 fn objection(scenario: &Scenario, truth: &RunOutcome, mistaken: &RunOutcome) -> Option<String> {
     let timeline =
         Timeline::replay(&scenario.variants[0], mistaken.trace.kept(), &mistaken.history).into();
-    let report = JudgedRun::figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
+    let report = JudgedRun::with_figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
     second_opinion::check(&scenario.variants[0], truth, &report)
         .map(|failure| failure.signature.site)
 }
@@ -338,7 +337,7 @@ fn the_second_opinion_notices_each_count_that_is_one_too_high() {
         ("skipped", |report| &mut report.figures.group_counts.skipped),
         ("dead-lettered", |report| &mut report.figures.group_counts.dead_lettered),
     ];
-    let truth = JudgedRun::figures(&scenario, 0, &outcome);
+    let truth = JudgedRun::with_figures(&scenario, 0, &outcome);
     for (name, count) in counts {
         let mut report = truth.clone();
         *count(&mut report) += 1;
@@ -514,7 +513,7 @@ fn a_longer_run_changes_no_count() {
                 seed,
             );
             [Figure::Lost, Figure::Skipped, Figure::Unprocessed, Figure::Repeated]
-                .map(|figure| report.figures.figure(figure))
+                .map(|figure| report.figures.get(figure))
         });
         assert_eq!(short, long, "seed {seed}:\n{rest}");
     }
@@ -529,7 +528,7 @@ fn a_source_that_is_down_has_records_to_write() {
         let report = checked(&own(STEADY, &keys), 1);
         for figure in [Figure::WriteOutage, Figure::Latency] {
             assert!(
-                report.figures.figure(figure).unwrap().abs_diff(seconds * 1_000) < 700,
+                report.figures.get(figure).unwrap().abs_diff(seconds * 1_000) < 700,
                 "{figure:?}: {:?}",
                 report.figures.pauses
             );
@@ -543,10 +542,7 @@ fn an_expectation_of_failed_sends_counts_what_the_harm_counts() {
     let report =
         checked(&own(STEADY, &format!("{keys}{}", OUTAGE.replace("crash", "power-loss"))), 1);
     assert!(report.figures.counts.unconfirmed > 0);
-    assert_eq!(
-        report.figures.figure(Figure::Failed),
-        Some(report.figures.total(Harm::Failed).amount)
-    );
+    assert_eq!(report.figures.get(Figure::Failed), Some(report.figures.total(Harm::Failed).amount));
 }
 
 #[test]

@@ -48,7 +48,10 @@ fn weaker_setups_fail_and_shrink_to_faults_that_fit_the_budget_as_written() {
         let (campaign, tally) = fuzz(&text, 200);
         let shrunk = campaign.shrink(tally.found.first().expect(&text), &|_| ()).scenario;
         let outcome = run_one(&shrunk, 0, shrunk.seed, RunOptions::default());
-        assert!(JudgedRun::figures(&shrunk, 0, &outcome).figures.shown(Figure::Lost) > 0, "{text}");
+        assert!(
+            JudgedRun::with_figures(&shrunk, 0, &outcome).figures.shown(Figure::Lost) > 0,
+            "{text}"
+        );
 
         let variant = &shrunk.variants[0];
         let tolerance = variant.tolerance.as_ref().unwrap();
@@ -121,7 +124,7 @@ fn failure(shipped: &str, accepted: &str, expected: &str) -> Option<Failure> {
     let tables =
         format!("[tolerate]\nknown-defects = ['{accepted}']\n[expect]\n'*' = {{ {expected} }}");
     let own = read(&format!("{body}{tables}"));
-    let run = JudgedRun::figures(&own, 0, &run_one(&own, 0, own.seed, RunOptions::default()));
+    let run = JudgedRun::with_figures(&own, 0, &run_one(&own, 0, own.seed, RunOptions::default()));
     known::judge(&own, &run, Class::Bug).0
 }
 

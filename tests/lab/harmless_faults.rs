@@ -252,9 +252,12 @@ impl Planted {
     fn has_done_harm(&self, scenario: &Scenario, outcome: &RunOutcome) -> bool {
         let mut sound = scenario.clone();
         sound.variants[0].cluster.defects = Defects::NONE;
-        let with = JudgedRun::figures(scenario, 0, outcome);
-        let without =
-            JudgedRun::figures(&sound, 0, &run_one(&sound, 0, sound.seed, RunOptions::default()));
+        let with = JudgedRun::with_figures(scenario, 0, outcome);
+        let without = JudgedRun::with_figures(
+            &sound,
+            0,
+            &run_one(&sound, 0, sound.seed, RunOptions::default()),
+        );
         let original = &self.original.get_or_init(|| self.run_original()).1;
         let has = |report: &JudgedRun, rule| {
             report.checks.findings.iter().any(|finding| finding.rule.name() == rule)

@@ -66,7 +66,7 @@ fn rejection(client: &str, request: &str, error: &str, seconds: u64) -> String {
 /// Asserts that a time is within `tolerance` seconds of `seconds`.
 #[track_caller]
 fn assert_near(report: &JudgedRun, figure: Figure, seconds: u64, tolerance: u64, case: &str) {
-    let ms = report.figures.figure(figure).unwrap_or_else(|| panic!("no {figure:?} in\n{case}"));
+    let ms = report.figures.get(figure).unwrap_or_else(|| panic!("no {figure:?} in\n{case}"));
     let seed = report.seed;
     assert!(ms.abs_diff(seconds * 1_000) <= tolerance * 1_000, "{ms} ms, seed {seed}:\n{case}");
 }
@@ -210,7 +210,7 @@ fn a_dead_member_leaves_its_partitions_unowned_for_its_session() {
         for figure in [Figure::Stalled, Figure::Late] {
             assert_near(&report, figure, seconds, 2, &case);
         }
-        assert_eq!(report.figures.figure(Figure::Rebalances), Some(1), "{case}");
+        assert_eq!(report.figures.get(Figure::Rebalances), Some(1), "{case}");
         assert_near(&report, Figure::Unowned, seconds, 2, &case);
     }
 }
@@ -379,7 +379,7 @@ fn the_marker_of_the_last_transaction_stays_as_lag() {
             + &topic(1)
             + &producer(30, 10, keys)
             + &member(after, committed);
-        assert_eq!(run(&case, 1).figures.figure(Figure::FinalLag), Some(lag), "{case}");
+        assert_eq!(run(&case, 1).figures.get(Figure::FinalLag), Some(lag), "{case}");
     }
 }
 
@@ -803,7 +803,7 @@ fn only_the_anomalies_of_sends_and_logs_are_checked_beside_a_share_group() {
         let case = topic(1) + &producer(10, 10, "") + &members;
         let report = run(&format!("{case}[expect]\n'*' = {{ {limits} }}"), 1);
         let met = report.conclusion.expectations.iter().filter(|it| it.check == Check::Met);
-        BTreeSet::from_iter(met.map(|it| it.metric))
+        BTreeSet::from_iter(met.map(|it| it.name))
     };
     assert_eq!(checked(member("", "")).len(), Anomaly::ALL.len());
     assert_eq!(

@@ -70,7 +70,7 @@ fn outcome_of(scenario: &Scenario) -> RunOutcome {
 
 fn judged(service: &Service) -> JudgedRun {
     let scenario = service.scenario();
-    JudgedRun::figures(&scenario, 0, &outcome_of(&scenario))
+    JudgedRun::with_figures(&scenario, 0, &outcome_of(&scenario))
 }
 
 /// Kafka's own defects break no law.
@@ -199,7 +199,7 @@ fn a_later_duration_changes_no_count_that_was_checked() {
 
         let scenario = service.scenario();
         let outcome = outcome_of(&scenario);
-        let short = JudgedRun::figures(&scenario, 0, &outcome);
+        let short = JudgedRun::with_figures(&scenario, 0, &outcome);
 
         let end_ms = service.duration.as_millis() as u64;
         let have_faults_ended =
@@ -220,8 +220,7 @@ fn a_later_duration_changes_no_count_that_was_checked() {
         for (early, late) in short.conclusion.expectations.iter().zip(&long.conclusion.expectations)
         {
             if early.is_checked() && early.actual != late.actual {
-                let how =
-                    format!("{} is {}, and later {}", early.metric, early.actual, late.actual);
+                let how = format!("{} is {}, and later {}", early.name, early.actual, late.actual);
                 return Finding::Broken(service, how);
             }
         }

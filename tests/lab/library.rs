@@ -48,10 +48,13 @@ fn a_run_needs_one_variant() {
 fn a_misspelt_or_unmeasured_metric_is_not_zero() {
     let run = shop().build().unwrap().variant("acks=1").unwrap().run();
     assert!(
-        run.metric("duplicates").unwrap_err().to_string().contains("did you mean `duplicate`?")
+        run.metric_named("duplicates")
+            .unwrap_err()
+            .to_string()
+            .contains("did you mean `duplicate`?")
     );
-    assert!(run.metric("skipped").is_err(), "there is no consumer");
-    assert_eq!(run.metric("acked").unwrap(), 10);
+    assert!(run.metric_named("skipped").is_err(), "there is no consumer");
+    assert_eq!(run.metric_named("acked").unwrap(), 10);
 }
 
 #[test]

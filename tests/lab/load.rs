@@ -24,7 +24,7 @@ fn throughput(text: &str) -> Option<u64> {
     let outcome = run_one(&scenario, 0, 1, RunOptions::default());
     let run = JudgedRun::of(&scenario, 0, &outcome);
     assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &run), None);
-    run.figures.figure(Figure::Throughput)
+    run.figures.get(Figure::Throughput)
 }
 
 fn curves(rate: u64) -> Vec<LoadPoint> {

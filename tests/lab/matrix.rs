@@ -111,7 +111,7 @@ fn a_rate_without_records_sends_for_the_whole_duration() {
     for (keys, seconds) in [("", 20), ("clients = 3", 20), ("start = '12s'", 8)] {
         let scenario = read(&FILE.replace("rate = 5", &format!("rate = 5\n{keys}")));
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
-        let sent = JudgedRun::figures(&scenario, 0, &outcome).figures.figure(Figure::Sent);
+        let sent = JudgedRun::with_figures(&scenario, 0, &outcome).figures.get(Figure::Sent);
         assert_eq!(sent, Some(5 * seconds), "{keys}");
     }
 

@@ -56,7 +56,7 @@ fn checked(text: &str, seed: u64) -> (RunOutcome, JudgedRun) {
 }
 
 fn figure(run: &JudgedRun, figure: Figure) -> u64 {
-    run.figures.figure(figure).unwrap()
+    run.figures.get(figure).unwrap()
 }
 
 #[test]

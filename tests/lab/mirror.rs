@@ -205,7 +205,7 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
         ("failover-groups", |it| &mut it.groups[0].unprocessed),
         ("rto", |it| it.groups[0].rto_ms.get_or_insert(0)),
     ];
-    let truth = JudgedRun::figures(&scenario, 1, &outcome);
+    let truth = JudgedRun::with_figures(&scenario, 1, &outcome);
     let wrong = |report| {
         second_opinion::check(&scenario.variants[1], &outcome, &report).map(|it| it.signature.site)
     };
@@ -670,8 +670,8 @@ fn the_library_counts_on_the_target_after_a_failover() {
     let run = scenario.variant("mirror.sync.group.offsets.enabled=true").unwrap().run();
     assert!(
         run.lost() >= 50
-            && run.metric("lost").ok() == Some(run.lost())
-            && run.metric("stall").is_err(),
+            && run.metric_named("lost").ok() == Some(run.lost())
+            && run.metric_named("stall").is_err(),
         "{run}"
     );
 }

@@ -88,7 +88,7 @@ fn the_second_opinion_notices_a_wrong_cause() {
     };
     let scenario = scenario(&format!("{RESET}{}{}", crash(1), crash(3)));
     let truth = run_one(&scenario, 0, 1, RunOptions::default());
-    let report = JudgedRun::figures(&scenario, 0, &truth);
+    let report = JudgedRun::with_figures(&scenario, 0, &truth);
     let last = |is_it: fn(&TraceKind) -> bool| {
         truth.trace.iter().rposition(|event| is_it(&event.what)).unwrap()
     };

@@ -228,9 +228,9 @@ fn the_headline_of_every_shipped_scenario_is_about_the_harm_that_it_expects() {
 fn misses_expectation(run: &JudgedRun) -> Option<String> {
     let mut words: Vec<&str> = Vec::new();
     for expected in run.conclusion.expectations.iter().filter(|it| it.is_positive) {
-        words.extend(words_of(expected.metric));
+        words.extend(words_of(expected.name));
         if expected.figure.is_none() {
-            words.push(expected.metric);
+            words.push(expected.name);
         }
     }
     let text = headline(run);

@@ -78,7 +78,7 @@ fn the_series_of_drawn_runs_add_up_to_their_figures() {
 
         for wait in &series.waits {
             let length: Duration = wait.periods.iter().map(|it| it.end - it.start).sum();
-            let Some(value) = run.figures.figure_in(wait.view, wait.figure) else { continue };
+            let Some(value) = run.figures.get_in(wait.view, wait.figure) else { continue };
             let shown = length.as_millis() as u64;
             let is_cut = has_past && wait.periods[0].start.is_zero() && shown < value;
             assert!(value.abs_diff(shown) <= 1 || is_cut, "{place}: {value} {wait:?}");

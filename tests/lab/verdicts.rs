@@ -2,7 +2,9 @@
 
 use faultline_fuzz::second_opinion;
 use faultline_judge::{Judge, RunOutcome, examine};
-use faultline_report::{Check, Expectations, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict};
+use faultline_report::{
+    Check, Expectations, Figure, Harm, JudgedRun, Language, Mode, Obstacle, Verdict,
+};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Target, parse, topology};
 use faultline_trace::TraceKind::{Unknown, Waited};
@@ -94,14 +96,14 @@ fn three_controllers_without_disks_may_lose_the_cluster_and_one_of_them_may_not(
         );
     }
     let (run, outcome) = judged(&in_turn);
-    assert_eq!(run.figures.figure(Figure::Lost), Some(0));
+    assert_eq!(run.figures.get(Figure::Lost), Some(0));
     assert!(!Judge::of(&outcome).has_lost_metadata());
 }
 
 #[test]
 fn a_final_read_that_takes_no_time_counts() {
     let (run, _) = judged(&text_of("no-latency"));
-    assert_eq!(run.figures.figure(Figure::Lost), Some(0));
+    assert_eq!(run.figures.get(Figure::Lost), Some(0));
     assert_eq!(run.conclusion.verdict, Verdict::AsExpected);
 }
 
@@ -143,7 +145,7 @@ fn work_in_a_transaction_is_not_reprocessed_while_no_output_is_duplicated() {
         let (run, outcome) = judged(&text);
 
         let [reprocessed, duplicated] =
-            [Figure::Reprocessed, Figure::Duplicated].map(|figure| run.figures.figure(figure));
+            [Figure::Reprocessed, Figure::Duplicated].map(|figure| run.figures.get(figure));
         assert_eq!([reprocessed, duplicated], [Some(0); 2], "after {moment} records");
         in_doubt += outcome.trace.iter().filter(|it| matches!(it.what, Unknown { .. })).count();
     }
@@ -192,7 +194,7 @@ fn a_member_that_fails_with_its_rack_is_never_said_to_run() {
 /// The result of the expectation on one metric, and its value.
 fn checked(text: &str, metric: &str) -> (Check, u64) {
     let (run, _) = judged(text);
-    let found = run.conclusion.expectations.iter().find(|it| it.metric == metric);
+    let found = run.conclusion.expectations.iter().find(|it| it.name == metric);
     found.map(|it| (it.check, it.actual)).expect("it is expected")
 }
 
@@ -307,4 +309,14 @@ fn a_setting_that_a_stage_cannot_work_with_is_refused_or_fails_without_a_bug() {
         assert!(error.render(false, 120).contains("an idempotent producer needs"), "{setting}");
     }
     assert_eq!(judged(&with("'max.request.size' = 50")).0.metric("unprocessed"), 3);
+}
+
+#[test]
+fn a_fault_that_the_duration_cuts_short_gets_a_note() {
+    let note_with = |length: &str| {
+        let text = text_of("stage-timeout").replace("\"50s\"", length);
+        judged(&text).0.conclusion.warning.map(|note| note.get(Language::English).to_owned())
+    };
+    assert_eq!(note_with("'55s'"), None);
+    assert_eq!(note_with("'300s'").unwrap(), "`duration` ended fault 1 after 55.0 s of its 300 s");
 }

@@ -32,7 +32,7 @@ fn from_outside_compaction_explains_only_records_with_a_successor() {
     let counts = |scenario: Scenario| {
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
         let outside = JudgedRun::on_kafka(&scenario, 0, &outcome, String::new());
-        [JudgedRun::figures(&scenario, 0, &outcome), outside]
+        [JudgedRun::with_figures(&scenario, 0, &outcome), outside]
             .map(|run| (run.figures.counts.compacted, run.figures.counts.lost_or_unreadable))
     };
     let [inside, outside] = counts(scenario(""));

@@ -64,7 +64,7 @@ impl<'a> Told<'a> {
             faultline_explain::explain(&scenario.variants[variant], &outcome, cases)
                 .with_context(|| saved.name())?;
 
-        let judge = if is_general { JudgedRun::of } else { JudgedRun::figures };
+        let judge = if is_general { JudgedRun::of } else { JudgedRun::with_figures };
         let mut report = judge(scenario, variant, &outcome);
         report.overrides.clone_from(&saved.set);
         if is_general {

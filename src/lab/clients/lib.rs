@@ -239,7 +239,7 @@ impl Table {
             );
             for cell in self.cells.iter().filter(|cell| cell.scenario == name) {
                 for (damage, [what, otherwise]) in cell.damage.iter().zip(cell.lines()) {
-                    let goal = Goal { figure: damage.kind, must_pass: false };
+                    let goal = Goal { harm: damage.kind, must_pass: false };
                     let text_of = |remedy| remedy_text(goal, remedy, Language::English);
                     let remedy = damage.remedy.as_ref().map_or(otherwise, text_of);
                     let _ = writeln!(text, "| {} | {what} | {remedy} |", cell.client);

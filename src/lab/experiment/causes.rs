@@ -257,7 +257,7 @@ impl Search<'_, '_> {
         let run = &self.survey.damaged[0];
         let alone = self.trial(kept, run)?;
 
-        let damage = self.survey.figure;
+        let damage = self.survey.harm;
         let before = self.survey.amount(run);
         let after = self.survey.amount(&alone);
         let is_shortfall = matches!(damage, Harm::Beyond(bound) if !bound.is_upper);

@@ -28,11 +28,7 @@ impl ChosenCopy {
         SmallCopy {
             records: self.report.figures.shown(Figure::Sent),
             is_weighted: self.reduction.is_weighted,
-            limit: if let Harm::Beyond(bound) = self.goal.figure {
-                Some(bound.limit)
-            } else {
-                None
-            },
+            limit: if let Harm::Beyond(bound) = self.goal.harm { Some(bound.limit) } else { None },
             scenario: self.text.clone(),
         }
     }

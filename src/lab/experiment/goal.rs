@@ -15,23 +15,23 @@ pub(crate) fn of(run: &JudgedRun) -> Option<Goal> {
     let harm = run.first_occurrence()?.harm;
     let must_pass = run.conclusion.verdict == Verdict::Unexpected;
     let Some(asked) = expectation_about(run, harm) else {
-        return Some(Goal { figure: harm, must_pass });
+        return Some(Goal { harm: harm, must_pass });
     };
 
     if !asked.has_failed() {
-        return Some(Goal { figure: demonstrated(asked, harm), must_pass });
+        return Some(Goal { harm: demonstrated(asked, harm), must_pass });
     }
 
     // Nobody needs a fix for a file that demands some harm, and has got another amount of it.
     if asked.is_positive && asked.figure.is_none_or(Figure::is_cost) {
         return None;
     }
-    Some(Goal { figure: broken_bound(asked).map_or(harm, Harm::Beyond), must_pass })
+    Some(Goal { harm: broken_bound(asked).map_or(harm, Harm::Beyond), must_pass })
 }
 
 /// The goal that a `harm` is gone, whatever the file expects.
 pub(crate) fn without(harm: Harm) -> Goal {
-    Goal { figure: harm, must_pass: false }
+    Goal { harm: harm, must_pass: false }
 }
 
 /// The expectation that has made `harm` the question of a run.
@@ -40,7 +40,7 @@ fn expectation_about(run: &JudgedRun, harm: Harm) -> Option<&ExpectationReport> 
     let mut expectations = run.conclusion.expectations.iter();
     expectations.find(|it| {
         let is_asked = if question.has_failed { it.has_failed() } else { it.is_positive };
-        is_asked && it.metric == question.metric
+        is_asked && it.name == question.metric
     })
 }
 
@@ -70,8 +70,8 @@ pub(crate) fn value(goal: Goal, run: &JudgedRun) -> Option<u64> {
     if run.conclusion.verdict >= Verdict::Unfinished {
         return None;
     }
-    match goal.figure {
-        Harm::Beyond(bound) => run.figures.figure_in(bound.view, bound.figure),
+    match goal.harm {
+        Harm::Beyond(bound) => run.figures.get_in(bound.view, bound.figure),
         // A short wait is no harm, and still has a length.
         harm if harm.is_time() => Some(harm.figure().map_or(0, |it| run.figures.shown(it))),
         harm => Some(run.figures.total(harm).amount),
@@ -80,13 +80,13 @@ pub(crate) fn value(goal: Goal, run: &JudgedRun) -> Option<u64> {
 
 /// The amount of harm in that value.
 pub(crate) fn amount(goal: Goal, run: &JudgedRun) -> Option<u64> {
-    value(goal, run).map(|_| run.figures.total(goal.figure).amount)
+    value(goal, run).map(|_| run.figures.total(goal.harm).amount)
 }
 
 /// The worst value among some runs, or `None` if one of them has none.
 pub(crate) fn worst<'a>(goal: Goal, runs: impl Iterator<Item = &'a JudgedRun>) -> Option<u64> {
     let values: Vec<u64> = runs.map(|run| value(goal, run)).collect::<Option<_>>()?;
-    match goal.figure {
+    match goal.harm {
         Harm::Beyond(Bound { is_upper: false, .. }) => values.into_iter().min(),
         _ => values.into_iter().max(),
     }
@@ -117,7 +117,7 @@ pub(crate) fn unmet(goal: Goal, run: &JudgedRun) -> impl Iterator<Item = &Expect
 
 /// The time that the figure in question must stay below, if it has such a limit.
 pub(crate) fn time_limit(goal: Goal) -> Option<Duration> {
-    match goal.figure {
+    match goal.harm {
         Harm::Beyond(Bound { figure, limit, is_upper: true, .. }) if figure.is_time() => {
             Some(Duration::from_millis(limit + 1))
         }

@@ -125,7 +125,7 @@ fn examine(
     }
 
     let mut lab = Lab::open(scenario, report.seed, None, resources);
-    let mut survey = Survey::new(&lab, searched_goal.figure);
+    let mut survey = Survey::new(&lab, searched_goal.harm);
     lab.reserve(budget.part(1, 2));
     let mut progress = survey.extend(&mut lab);
     experiment.seeds = survey.seeds();

@@ -14,7 +14,7 @@ pub(crate) const SEEDS_MIN: usize = 5;
 
 /// The runs of the unchanged scenario, which show how often some damage recurs.
 pub struct Survey {
-    pub figure: Harm,
+    pub harm: Harm,
     /// The first is the run under test.
     pub damaged: Vec<Arc<Trial>>,
     pub spared: Vec<Arc<Trial>>,
@@ -23,13 +23,13 @@ pub struct Survey {
 }
 
 impl Survey {
-    pub fn new(lab: &Lab<'_>, figure: Harm) -> Survey {
-        Survey { figure, damaged: vec![lab.original.clone()], spared: Vec::new(), chance: 1.0 }
+    pub fn new(lab: &Lab<'_>, harm: Harm) -> Survey {
+        Survey { harm, damaged: vec![lab.original.clone()], spared: Vec::new(), chance: 1.0 }
     }
 
     /// The damage in a run. It is zero while the figure keeps its limit.
     pub fn amount(&self, trial: &Trial) -> u64 {
-        trial.report.figures.total(self.figure).amount
+        trial.report.figures.total(self.harm).amount
     }
 
     /// Runs further seeds until there are enough for a test, or the damage has proved too rare.
@@ -95,7 +95,7 @@ impl Survey {
     /// Whether a changed run has at most a twentieth of the damage, or a quarter of a wait that has
     /// no limit. Such a rest is often another matter, as the failover after any stop is.
     pub(crate) fn is_nearly_gone(&self, before: &Trial, changed: &Trial) -> bool {
-        let is_any_wait = self.figure.is_time() && !matches!(self.figure, Harm::Beyond(_));
+        let is_any_wait = self.harm.is_time() && !matches!(self.harm, Harm::Beyond(_));
         self.amount(changed) * if is_any_wait { 4 } else { 20 } <= self.baseline(before)
     }
 

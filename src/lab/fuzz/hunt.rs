@@ -111,7 +111,7 @@ pub(crate) fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> 
         return false;
     }
 
-    let report = JudgedRun::figures(scenario, 0, outcome);
+    let report = JudgedRun::with_figures(scenario, 0, outcome);
     let worst = HARMS.into_iter().find(|harm| report.figures.total(*harm).amount > 0);
     let Some(worst) = worst else { return false };
 
@@ -119,7 +119,7 @@ pub(crate) fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> 
     without.variants[0].cluster.defects = Defects::NONE;
     let outcome = run_one(&without, 0, outcome.seed, RunOptions::default());
     outcome.end == End::Complete
-        && JudgedRun::figures(&without, 0, &outcome).figures.total(worst).amount == 0
+        && JudgedRun::with_figures(&without, 0, &outcome).figures.total(worst).amount == 0
 }
 
 /// A run that has reached a decision, and a time soon after it did.

@@ -5,14 +5,14 @@
 //! seen may still be one. The ruling is then "not known". Damage that nothing could allow with
 //! these settings and faults is a bug.
 
-use faultline_scenario::{Action, MetricKind, Variant, metric};
+use faultline_scenario::{Action, MetricKind, Variant, metric_info};
 
 use super::{Damage, Finding, Judge, Rule, Ruling, RunOutcome, Violation, findings_by};
 use crate::check::{self, Anomalies, Context};
 
 /// Whether the value of a metric can be known on Apache Kafka.
 pub fn is_seen_on_kafka(name: &str) -> bool {
-    match metric(name).map(|metric| metric.kind) {
+    match metric_info(name).map(|metric| metric.kind) {
         // Two rules apply only in part. Producers are seen, but neither a marker that a coordinator
         // has yet to write, nor its reason for a fencing.
         Some(MetricKind::Violation) => Rule::named(name).is_some_and(|rule| {

@@ -87,7 +87,7 @@ pub(crate) fn topic_cells(run: &JudgedRun, topic: &str, language: Language) -> V
     let mut cells = Vec::new();
     for column in Column::of_table() {
         let figure = column.name.parse().expect("each column of the table is a figure");
-        let value = run.figures.figure_in(View::topic(topic), figure);
+        let value = run.figures.get_in(View::topic(topic), figure);
         cells.push(value.map_or_else(|| language.plain("not-measured"), column.text));
     }
     cells

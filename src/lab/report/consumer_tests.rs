@@ -54,7 +54,7 @@ fn records_after_the_last_member_are_unprocessed() {
     assert_eq!(figures(&report, ["processed", "skipped", "unprocessed", "lag"]), [20, 0, 20, 20]);
     assert_eq!(headline(&report), "20 records never processed");
     assert_eq!(
-        report.figures.figure_in(crate::View::topic("orders"), crate::Figure::Unprocessed),
+        report.figures.get_in(crate::View::topic("orders"), crate::Figure::Unprocessed),
         Some(20)
     );
 }

@@ -89,7 +89,7 @@ fn met_expectations(run: &JudgedRun, language: Language) -> Option<String> {
 
     let first = expectations.first()?;
     let text =
-        format!("{} {}{}", first.metric, first.expected.replace("==", "="), first.place(language));
+        format!("{} {}{}", first.name, first.expected.replace("==", "="), first.place(language));
     Some(language.say("expectations-met", json!({ "amount": expectations.len(), "text": text })))
 }
 
@@ -245,7 +245,7 @@ pub(crate) fn harmed(
         "client": stopped(run, stop),
         "acked": run.figures.counts.acked,
         "group": group, "variant": variant, "pauses": run.figures.pauses.count,
-        "longest": run.figures.pauses.longest_ms, "lag": run.figures.figure(Figure::CommittedLag),
+        "longest": run.figures.pauses.longest_ms, "lag": run.figures.get(Figure::CommittedLag),
     });
     language.say("harmed", fields)
 }

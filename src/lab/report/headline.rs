@@ -115,7 +115,7 @@ fn is_in_result(run: &JudgedRun, expectation: &ExpectationReport) -> bool {
 
 /// The value of a figure in the unit of the tables, if it was measured.
 pub(crate) fn value_of(run: &JudgedRun, view: View, figure: Figure) -> Option<String> {
-    let value = run.figures.figure_in(view, figure)?;
+    let value = run.figures.get_in(view, figure)?;
     Some(if figure.is_time() { faultline_timeline::seconds(value) } else { value.to_string() })
 }
 
@@ -169,7 +169,7 @@ pub(crate) fn failure_of(run: &JudgedRun) -> Option<String> {
 /// Whether the results of its programs are as without faults, and no loss matters more than
 /// that.
 pub(crate) fn has_right_result(run: &JudgedRun) -> bool {
-    run.figures.figure(Figure::WrongResults) == Some(0)
+    run.figures.get(Figure::WrongResults) == Some(0)
         && run.conclusion.verdict == Verdict::AsExpected
         && run.figures.counts.lost_or_unreadable + run.figures.shown(Figure::Skipped) == 0
 }
@@ -217,7 +217,7 @@ pub fn result(run: &JudgedRun) -> String {
     }
 
     let data = parts.join(", ");
-    let data = match run.figures.figure(Figure::WrongResults) {
+    let data = match run.figures.get(Figure::WrongResults) {
         _ if has_right_result(run) => "the result is right".to_owned(),
         Some(1..) => match harm_of(run) {
             Some(harm) => format!("the result is wrong, {harm}"),

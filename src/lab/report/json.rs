@@ -216,7 +216,7 @@ impl<'a> RunJson<'a> {
         let topics = figures.topics.keys().map(|name| (name.as_str(), Topic::of(figures, name)));
         let mut read_from_followers = None;
         if run.settings.has_replica_selector {
-            read_from_followers = figures.figure(Figure::ReadFromFollowers);
+            read_from_followers = figures.get(Figure::ReadFromFollowers);
         }
 
         RunJson {
@@ -252,13 +252,13 @@ impl<'a> RunJson<'a> {
             further_seeds: run.further_seeds.as_ref(),
             warning: conclusion.warning.as_deref(),
             note: conclusion.note.as_deref(),
-            unread_ms: figures.figure(Figure::Stall),
+            unread_ms: figures.get(Figure::Stall),
             unavailable_ms: figures.shown(Figure::WriteOutage),
-            unavailable_measured: figures.figure(Figure::WriteOutage).is_some(),
+            unavailable_measured: figures.get(Figure::WriteOutage).is_some(),
             pauses: &figures.pauses,
             produce_latency_ms: figures.produce_latency_ms,
-            read_delay_ms: figures.figure(Figure::ReadDelay),
-            throughput: figures.figure(Figure::Throughput),
+            read_delay_ms: figures.get(Figure::ReadDelay),
+            throughput: figures.get(Figure::Throughput),
             under_replicated_ms: figures.shown(Figure::UnderReplicated),
             out_of_order: figures.shown(Figure::OutOfOrder),
             expectations: &conclusion.expectations,
@@ -329,19 +329,19 @@ impl Topic {
         let view = View::topic(name);
         Topic {
             counts: figures.topics[name].counts,
-            duplicated: figures.figure_in(view, Figure::Duplicated),
-            distinct: figures.figure_in(view, Figure::Distinct),
-            redundant: figures.figure_in(view, Figure::Redundant),
-            processed: figures.figure_in(view, Figure::Processed),
-            reprocessed: figures.figure_in(view, Figure::Reprocessed),
-            skipped: figures.figure_in(view, Figure::Skipped),
-            dead_lettered: figures.figure_in(view, Figure::DeadLettered).filter(|count| *count > 0),
-            exhausted: figures.figure_in(view, Figure::Exhausted),
-            lag: figures.figure_in(view, Figure::Lag),
-            processing_delay_ms: figures.figure_in(view, Figure::ProcessingDelay),
-            overtaken: figures.figure_in(view, Figure::Overtaken),
-            unavailable_ms: figures.figure_in(view, Figure::WriteOutage),
-            unread_ms: figures.figure_in(view, Figure::Stall),
+            duplicated: figures.get_in(view, Figure::Duplicated),
+            distinct: figures.get_in(view, Figure::Distinct),
+            redundant: figures.get_in(view, Figure::Redundant),
+            processed: figures.get_in(view, Figure::Processed),
+            reprocessed: figures.get_in(view, Figure::Reprocessed),
+            skipped: figures.get_in(view, Figure::Skipped),
+            dead_lettered: figures.get_in(view, Figure::DeadLettered).filter(|count| *count > 0),
+            exhausted: figures.get_in(view, Figure::Exhausted),
+            lag: figures.get_in(view, Figure::Lag),
+            processing_delay_ms: figures.get_in(view, Figure::ProcessingDelay),
+            overtaken: figures.get_in(view, Figure::Overtaken),
+            unavailable_ms: figures.get_in(view, Figure::WriteOutage),
+            unread_ms: figures.get_in(view, Figure::Stall),
             produce_latency_ms: figures.topics[name].produce_latency_ms,
         }
     }
@@ -371,7 +371,7 @@ impl Groups {
         let groups = figures.groups?;
         Some(Groups {
             records: figures.group_counts,
-            exhausted: figures.figure(Figure::Exhausted),
+            exhausted: figures.get(Figure::Exhausted),
             rebalances: groups.rebalances,
             windows: groups.windows,
             broken_windows: groups.broken_windows,
@@ -379,7 +379,7 @@ impl Groups {
             committed_lag: groups.committed_lag,
             final_lag: groups.final_lag,
             failed_commits: groups.failed_commits,
-            commit_outage_ms: figures.figure(Figure::CommitOutage),
+            commit_outage_ms: figures.get(Figure::CommitOutage),
             rebalancing_ms: groups.rebalancing_ms,
         })
     }

@@ -71,7 +71,7 @@ pub use json::{Report, RunJson, Summary, Version};
 pub use junit::{junit, junit_of_interrupted, junit_of_search, junit_report};
 pub use look::{Look, wrap};
 pub use markdown::markdown;
-pub use phrases::{fault_texts, metric_text, set_options};
+pub use phrases::{fault_texts, set_options, value_text};
 pub use sample::Sample;
 pub use share::{Share, median};
 pub use story::{mechanism, stories, story_lines, story_title};

@@ -47,11 +47,11 @@ pub(crate) fn mirror_line(run: &JudgedRun, language: Language) -> Line {
     let mut cells =
         vec![run.figures.failover.as_ref().map(|failover| failover.written.to_string())];
     for harm in columns {
-        let count = harm.figure().and_then(|figure| run.figures.figure_in(View::TARGET, figure));
+        let count = harm.figure().and_then(|figure| run.figures.get_in(View::TARGET, figure));
         cells.push(count.map(|count| count.to_string()));
     }
     for figure in [Rpo, Rto] {
-        cells.push(run.figures.figure(figure).map(seconds));
+        cells.push(run.figures.get(figure).map(seconds));
     }
     let cells =
         cells.into_iter().map(|cell| cell.unwrap_or_else(|| language.plain("not-measured")));

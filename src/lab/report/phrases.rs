@@ -74,12 +74,13 @@ pub(crate) fn ruling_text(run: &JudgedRun, name: Damage, language: Language) -> 
 
 /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds:
 /// `write-outage-s`.
-pub fn metric_text(run: &JudgedRun, metric: &str) -> Option<String> {
-    let time = metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
+pub fn value_text(run: &JudgedRun, metric: &str) -> Option<String> {
+    let time =
+        metric.strip_suffix("-s").filter(|name| faultline_scenario::metric_info(name).is_some());
     if let Some(time) = time {
         return Some(format!("{:.1}", run.metric(time) as f64 / 1000.0));
     }
-    faultline_scenario::metric(metric).map(|_| run.metric(metric).to_string())
+    faultline_scenario::metric_info(metric).map(|_| run.metric(metric).to_string())
 }
 
 /// The command that draws the sequence diagram, if `replay` can repeat the run.

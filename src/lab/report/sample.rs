@@ -38,7 +38,7 @@ impl Sample {
     pub(crate) fn in_language(run: &JudgedRun, language: Language) -> Sample {
         let Counts { unreadable, acked_and_gone, .. } = run.figures.counts;
         let lost = acked_and_gone.saturating_sub(unreadable);
-        let has_outage_figure = run.figures.figure(Figure::WriteOutage).is_some();
+        let has_outage_figure = run.figures.get(Figure::WriteOutage).is_some();
         let label = match run.label.as_str() {
             "-" => acks(run).unwrap_or_else(|| language.plain("all-clients")),
             label => spaced(label)

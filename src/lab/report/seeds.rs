@@ -36,7 +36,7 @@ fn passes(all: &[JudgedRun], language: Language) -> Option<String> {
     {
         let fields = json!({
             "has_failed": expectation.has_failed(),
-            "name": format!("{}{}", expectation.metric, expectation.place(language)),
+            "name": format!("{}{}", expectation.name, expectation.place(language)),
             "value": found(expectation, language),
             "limit": limit_of(expectation, language),
             "command": command_with_seed(run, *seed),

@@ -119,7 +119,7 @@ fn notes(run: &JudgedRun, language: Language) -> Vec<String> {
     }
 
     // Every group begins with a short rebalance, so only a long time is worth a note.
-    if let Some(ms) = run.figures.figure(Figure::Rebalancing)
+    if let Some(ms) = run.figures.get(Figure::Rebalancing)
         && ms > LATE.as_millis() as u64
     {
         notes.push(language.say("remark-rebalances", json!({ "time": seconds(ms) })));
@@ -127,7 +127,7 @@ fn notes(run: &JudgedRun, language: Language) -> Vec<String> {
 
     // A scenario without faults and expectations is there to show what an operator sees.
     let is_calm = run.conclusion.expectations.is_empty() && run.faults.is_empty();
-    if is_calm && let Some(lag @ 1..) = run.figures.figure(Figure::CommittedLag) {
+    if is_calm && let Some(lag @ 1..) = run.figures.get(Figure::CommittedLag) {
         notes.push(language.say("remark-lag", json!({ "lag": lag })));
     }
     if has_lag_of_markers(run) {

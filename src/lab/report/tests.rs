@@ -412,7 +412,7 @@ fn acks_0_counts_what_was_sent_and_is_missing() {
         (counts.sent, counts.acked, counts.unknown, counts.sent_and_missing, counts.lost),
         (10, 0, 10, 2, 2)
     );
-    assert!(report.figures.figure(Figure::WriteOutage).is_none());
+    assert!(report.figures.get(Figure::WriteOutage).is_none());
     assert_eq!(headline(&report), "2 records lost");
 }
 

@@ -3,7 +3,9 @@
 
 use std::ops::Range;
 
-use super::catalogue::{METRICS, Metric, MetricKind, TOPIC_METRICS, USUAL_METRICS, metric};
+use super::catalogue::{
+    METRICS, MetricInfo, MetricKind, TOPIC_METRICS, USUAL_METRICS, metric_info,
+};
 use super::diagnostics::{Diagnostics, did_you_mean};
 use super::draft::{Draft, normalize, report_unknown_topic};
 use super::expression::{self, Selector};
@@ -46,7 +48,7 @@ fn selected(
     diagnostics: &mut Diagnostics,
 ) -> Vec<ExpectDraft> {
     let name = &entry.key.value;
-    if crate::metric(name).is_some() && !entry.item.is_table_like() {
+    if crate::metric_info(name).is_some() && !entry.item.is_table_like() {
         diagnostics
             .add(
                 &entry.key.span,
@@ -150,7 +152,7 @@ fn expectation(
     diagnostics: &mut Diagnostics,
 ) -> Option<Expectation> {
     let name = entry.key.value.as_str();
-    let Some(metric) = metric(name) else {
+    let Some(metric) = metric_info(name) else {
         let names = METRICS.iter().map(|metric| metric.name);
         let help = did_you_mean(name, names).unwrap_or_else(|| {
             let usual = USUAL_METRICS.map(|usual| usual.name).join(", ");
@@ -197,7 +199,7 @@ fn expectation(
 /// Reads the operator and the number that a metric is compared with. A time is in milliseconds.
 fn expected(
     entry: &TableItem<'_>,
-    metric: &Metric,
+    metric: &MetricInfo,
     file: &str,
     diagnostics: &mut Diagnostics,
 ) -> Option<(Comparison, u64)> {

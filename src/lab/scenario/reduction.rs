@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::{
     Action, Comparison, Condition, Expectation, Fault, MetricKind, ProcessAction, Role, Scenario,
-    Topic, Variant, When, Workload, metric,
+    Topic, Variant, When, Workload, metric_info,
 };
 
 /// Each partition keeps this many records a second. With a tenth of that, an outage of 30 s counted
@@ -86,7 +86,7 @@ impl Reduction {
 
     /// Whether a metric counts records, so that a copy has other values and limits for it.
     pub fn scales(name: &str) -> bool {
-        metric(name).is_some_and(|it| it.kind == MetricKind::Count)
+        metric_info(name).is_some_and(|it| it.kind == MetricKind::Count)
             && !NOT_OF_RECORDS.contains(&name)
     }
 

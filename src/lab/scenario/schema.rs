@@ -407,7 +407,7 @@ pub(super) fn expect() -> Value {
         let names =
             METRICS.iter().map(|metric| metric.name).chain(FORMER_METRICS.map(|(name, _)| name));
         let property = |name: &str| {
-            let metric = crate::metric(name)
+            let metric = crate::metric_info(name)
                 .filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;
             Some((name.to_owned(), described(named("comparison"), metric.description)))
         };

@@ -56,7 +56,7 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     let mut scenario =
         Scenario { name: stem.clone(), title: title(shrunk, defects), ..shrunk.scenario.clone() };
     let mut rules: BTreeSet<String> = shrunk.failure.broken.keys().cloned().collect();
-    rules.retain(|rule| faultline_scenario::metric(rule).is_some());
+    rules.retain(|rule| faultline_scenario::metric_info(rule).is_some());
     let mut report = expect(&mut scenario, &rules);
 
     // The failure may break further rules, which the file must expect too.
@@ -78,7 +78,9 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
 /// Gives the only variant its expectations, and judges it with them: the finding must occur again.
 fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> JudgedRun {
     let some = |metric: &String| Expectation {
-        metric: faultline_scenario::metric(metric).map_or(&**metric, |known| known.name).to_owned(),
+        metric: faultline_scenario::metric_info(metric)
+            .map_or(&**metric, |known| known.name)
+            .to_owned(),
         topic: None,
         cluster: None,
         compare: Comparison::Gt,
@@ -93,7 +95,7 @@ fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> JudgedRun {
             .conclusion
             .expectations
             .iter()
-            .any(|judged| judged.metric == metric && judged.actual == 0)
+            .any(|judged| judged.name == metric && judged.actual == 0)
     };
     for expectation in &mut scenario.variants[0].expect {
         if absent(&expectation.metric) {

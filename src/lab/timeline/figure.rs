@@ -167,7 +167,8 @@ impl Figure {
 
     /// Whether its values are milliseconds.
     pub fn is_time(self) -> bool {
-        let metric = faultline_scenario::metric(self.name()).expect("every figure is a metric");
+        let metric =
+            faultline_scenario::metric_info(self.name()).expect("every figure is a metric");
         metric.kind == faultline_scenario::MetricKind::Millis
     }
 

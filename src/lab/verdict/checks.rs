@@ -8,7 +8,7 @@ use faultline_judge::breach::Breach;
 use faultline_judge::check::{Anomaly, Evidence};
 use faultline_judge::{Cause, Class, Damage, Finding, Rule, Ruling, RunOutcome};
 use faultline_protocol::defect::{Defect, Defects};
-use faultline_scenario::metric;
+use faultline_scenario::metric_info;
 use faultline_statement::Fact;
 use faultline_statement::words::Language;
 use faultline_timeline::Figure;
@@ -80,9 +80,9 @@ impl Checks {
 
     /// See [`JudgedRun::measured`](crate::JudgedRun::measured).
     pub(crate) fn measured(&self, figures: &Figures, name: &str) -> Option<u64> {
-        let name = metric(name).unwrap_or_else(|| panic!("there is no metric `{name}`")).name;
+        let name = metric_info(name).unwrap_or_else(|| panic!("there is no metric `{name}`")).name;
         match Damage::named(name) {
-            None => figures.figure(name.parse().expect("all other metrics are figures")),
+            None => figures.get(name.parse().expect("all other metrics are figures")),
             Some(Damage::Violation(rule)) => {
                 let violations = self.violations.iter().find(|report| report.name == rule);
                 Some(violations.map_or(0, |report| report.count))

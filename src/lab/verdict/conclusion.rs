@@ -325,7 +325,7 @@ impl Facts<'_> {
     }
 }
 
-/// Names the faults that have waited for `[tolerate]`, and those that came too late.
+/// Names the faults that have waited for `[tolerate]`, came too late, or were cut short.
 fn warning(facts: &Facts<'_>, late_faults: Option<LateFaults>) -> Option<Text> {
     let mut numbers = Vec::new();
     let mut times = Vec::new();
@@ -336,14 +336,33 @@ fn warning(facts: &Facts<'_>, late_faults: Option<LateFaults>) -> Option<Text> {
         }
     }
 
-    let late = late_faults.map(|late| late.warning);
-    if numbers.is_empty() {
-        return late;
+    let mut parts = Vec::new();
+    if !numbers.is_empty() {
+        parts.push(Text::say("postponed-faults", json!({ "numbers": numbers, "times": times })));
     }
+    parts.extend(late_faults.map(|late| late.warning));
+    parts.extend(fault_cut_short(facts));
+    if parts.is_empty() {
+        return None;
+    }
+    Some(Text::new(|language| Vec::from_iter(parts.iter().map(|it| it.get(language))).join("; ")))
+}
 
-    let postponed = Text::say("postponed-faults", json!({ "numbers": numbers, "times": times }));
-    let Some(late) = late else { return Some(postponed) };
-    Some(Text::new(|language| format!("{}; {}", postponed.get(language), late.get(language))))
+/// Names the first fault that the end of the run has healed over a second before its `for` was over.
+fn fault_cut_short(facts: &Facts<'_>) -> Option<Text> {
+    let variant = facts.account.variant;
+    let end_ms = facts.scenario.duration?.as_millis() as u64;
+
+    for ((fault, report), number) in variant.faults.iter().zip(&facts.faults).zip(1..) {
+        let (Some(length), Some(at_ms)) = (fault.duration, report.at_ms) else { continue };
+        let length_ms = length.as_millis() as u64;
+        if at_ms + length_ms > end_ms + 1_000 && at_ms < end_ms {
+            let fields =
+                json!({ "number": number, "lasted_ms": end_ms - at_ms, "for_ms": length_ms });
+            return Some(Text::say("fault-cut-short", fields));
+        }
+    }
+    None
 }
 
 /// The faults that began when no client had anything left to do. They can destroy records, but

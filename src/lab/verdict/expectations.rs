@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use faultline_account::{Counts, Figures, Harm, View};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Rule, Ruling};
-use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric};
+use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric_info};
 use faultline_statement::words::{Language, Text};
 use faultline_timeline::{Figure, seconds};
 use faultline_world::name::Name;
@@ -144,7 +144,9 @@ impl Obstacle {
 /// One line of `[expect]`, judged.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct ExpectationReport {
-    pub metric: &'static str,
+    /// The name of a metric or of a check.
+    #[serde(rename = "metric")]
+    pub name: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// `source` or `target`
@@ -191,12 +193,12 @@ impl ExpectationReport {
     ) -> ExpectationReport {
         let Expectation { ref topic, cluster, compare, value, .. } = *expectation;
         let figures = &facts.figures;
-        let metric = metric(&expectation.metric).expect("the reader knows every metric");
+        let metric = metric_info(&expectation.metric).expect("the reader knows every metric");
         let figure = metric.name.parse::<Figure>().ok();
         let view = view_of(expectation, figure, figures);
 
         let measured = match figure {
-            Some(figure) => figures.figure_in(view, figure),
+            Some(figure) => figures.get_in(view, figure),
             None => facts.checks.measured(figures, metric.name),
         };
         let actual = measured.unwrap_or(0);
@@ -204,7 +206,7 @@ impl ExpectationReport {
         let unread = unread_records(figures, view, figure);
         let limits_polls = Anomaly::named(metric.name).is_some_and(Anomaly::is_about_polls)
             && !compare.holds(u64::MAX, value);
-        let has_share_group = figures.figure(Figure::Exhausted).is_some();
+        let has_share_group = figures.get(Figure::Exhausted).is_some();
 
         let check = if facts.has_ended_in_hang() && !figure.is_some_and(is_known_in_hang) {
             Check::Unchecked(Obstacle::ClientHangs)
@@ -256,7 +258,7 @@ impl ExpectationReport {
 
         let is_short = figure == Some(Figure::Distinct) && check == Check::Failed;
         ExpectationReport {
-            metric: metric.name,
+            name: metric.name,
             topic: topic.clone(),
             cluster: cluster.map(Side::name),
             figure,
@@ -296,7 +298,7 @@ impl ExpectationReport {
 
     /// `lost`, or `lost in topic payments`
     pub fn subject(&self) -> String {
-        format!("{}{}", self.metric, self.place(Language::English))
+        format!("{}{}", self.name, self.place(Language::English))
     }
 
     /// ` in topic payments`, or nothing if the expectation is about the whole run.
@@ -306,7 +308,8 @@ impl ExpectationReport {
 
     /// The actual value in the unit of the tables.
     pub fn found(&self) -> String {
-        let is_time = metric(self.metric).is_some_and(|metric| metric.kind == MetricKind::Millis);
+        let is_time =
+            metric_info(self.name).is_some_and(|metric| metric.kind == MetricKind::Millis);
         if is_time { seconds(self.actual) } else { self.actual.to_string() }
     }
 
@@ -317,7 +320,7 @@ impl ExpectationReport {
         }
 
         Some(Text::new(|language| {
-            let claim = format!("{}{} {}", self.metric, self.place(language), self.expected);
+            let claim = format!("{}{} {}", self.name, self.place(language), self.expected);
             if let Check::Unchecked(obstacle) = self.check {
                 let fields = json!({ "claim": claim, "reason": obstacle.clause(language) });
                 return language.say("problem-unchecked", fields);
@@ -447,8 +450,7 @@ fn unreadable_of_groups(figures: &Figures, view: View) -> u64 {
         return all;
     }
 
-    let has_no_group =
-        |name: &str| figures.figure_in(View::topic(name), Figure::Processed).is_none();
+    let has_no_group = |name: &str| figures.get_in(View::topic(name), Figure::Processed).is_none();
     let without_group = figures.topics.iter().filter(|(name, _)| has_no_group(name));
     all - without_group.map(|(_, topic)| topic.counts.unreadable).sum::<u64>()
 }
@@ -493,7 +495,7 @@ fn obstacle_to(figures: &Figures, view: View, figure: Option<Figure>) -> Obstacl
     use Figure::*;
     let counts = counts_in(figures, view);
     let has_group = match view {
-        View::Topic(_) => figures.figure_in(view, Processed).is_some(),
+        View::Topic(_) => figures.get_in(view, Processed).is_some(),
         View::Cluster(_) => figures.groups.is_some(),
     };
 

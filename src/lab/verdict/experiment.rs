@@ -23,7 +23,7 @@ pub struct Effect {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 pub struct Goal {
     /// The figure in question. Its amount is zero while it keeps its limit, if it has one.
-    pub figure: Harm,
+    pub harm: Harm,
     /// The file fails, and has to pass. Otherwise it demonstrates harm or expects nothing, and only
     /// the amount of `figure` has to be zero.
     pub must_pass: bool,

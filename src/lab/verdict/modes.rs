@@ -146,7 +146,7 @@ pub(crate) fn other_stories(
     if !is_named(Harm::Deleted) {
         stories.extend(largest_story(run, Harm::Deleted));
     }
-    let has_awaited_acks = facts.figures.figure(Figure::WriteOutage).is_some();
+    let has_awaited_acks = facts.figures.get(Figure::WriteOutage).is_some();
     if has_awaited_acks && !is_named(Harm::WrittenUnacknowledged) {
         stories.extend(largest_story(run, Harm::WrittenUnacknowledged));
     }

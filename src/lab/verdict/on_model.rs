@@ -45,12 +45,12 @@ impl ModelRange {
         };
 
         for figure in Figure::iter() {
-            if let Some(value) = run.figures.figure_in(View::SOURCE, figure) {
+            if let Some(value) = run.figures.get_in(View::SOURCE, figure) {
                 add(figure.name(), None, value);
             }
         }
         for expected in run.conclusion.expectations.iter().filter(|it| it.is_checked()) {
-            add(expected.metric, expected.topic.clone(), expected.actual);
+            add(expected.name, expected.topic.clone(), expected.actual);
         }
     }
 }

@@ -28,7 +28,7 @@ impl Question {
         let expectations = &conclusion.expectations;
         if let Some(failed) = expectations.iter().find(|claim| claim.has_failed()) {
             let harm = harm_of(failed, facts);
-            return Some(Question { metric: failed.metric, harm, has_failed: true });
+            return Some(Question { metric: failed.name, harm, has_failed: true });
         }
 
         let met = expectations.iter().filter(|claim| claim.check == Check::Met);
@@ -40,13 +40,13 @@ impl Question {
                 met.clone().find(|claim| claim.is_positive && claim.damage == Some(broken.rule))
         {
             let harm = Harm::Rule(broken.rule, Some(Class::KnownDefect));
-            return Some(Question { metric: own.metric, harm: Some(harm), has_failed: false });
+            return Some(Question { metric: own.name, harm: Some(harm), has_failed: false });
         }
 
         let expected =
             met.clone().filter_map(|claim| Some((claim, expected_harm(claim, facts, conclusion)?)));
         if let Some((worst, harm)) = expected.min_by_key(|(_, harm)| rank(*harm)) {
-            return Some(Question { metric: worst.metric, harm: Some(harm), has_failed: false });
+            return Some(Question { metric: worst.name, harm: Some(harm), has_failed: false });
         }
 
         let mut figures = met.filter(|claim| claim.figure.is_some_and(Figure::is_cost));
@@ -58,7 +58,7 @@ impl Question {
             Some(Witness::Listed(kind)) if kind != Harm::ReadDelay => Some(kind),
             Some(Witness::Listed(_) | Witness::Wait(_)) | None => None,
         };
-        Some(Question { metric: differing.metric, harm, has_failed: false })
+        Some(Question { metric: differing.name, harm, has_failed: false })
     }
 }
 
@@ -73,7 +73,7 @@ pub fn ask_for_difference<'a>(runs: impl IntoIterator<Item = &'a mut JudgedRun>)
 
     let variants: Vec<_> = runs.iter().filter(|run| run.seed == seed).collect();
     let differs = |figure: &Figure| {
-        let values = variants.iter().filter_map(|run| run.figures.figure(*figure));
+        let values = variants.iter().filter_map(|run| run.figures.get(*figure));
         values.clone().max() > values.min().map(|least| least * 2)
     };
     let named = variants.iter().flat_map(|run| &run.harms);
@@ -183,7 +183,7 @@ fn beyond(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Harm> {
 fn differs_by_variant(own: &ExpectationReport, facts: &Facts<'_>) -> bool {
     let contradicts = |variant: &Variant| {
         variant.expect.iter().any(|other| {
-            other.metric == own.metric
+            other.metric == own.name
                 && other.topic == own.topic
                 && other.cluster.map(|side| side.name()) == own.cluster
                 && !other.compare.holds(own.actual, other.value)

@@ -91,16 +91,16 @@ impl JudgedRun {
     }
 
     /// The same without the modes and the stories, which is faster.
-    pub fn figures(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
+    pub fn with_figures(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
         judge(scenario, variant, outcome, Servers::Model, Depth::Figures)
     }
 
-    /// As [`JudgedRun::figures`], with its series.
+    /// As [`JudgedRun::with_figures`], with its series.
     pub fn with_series(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
         judge(scenario, variant, outcome, Servers::Model, Depth::Series)
     }
 
-    /// As [`JudgedRun::figures`], with the amount of each failure mode.
+    /// As [`JudgedRun::with_figures`], with the amount of each failure mode.
     pub fn with_modes(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
         judge(scenario, variant, outcome, Servers::Model, Depth::Modes)
     }

@@ -128,7 +128,7 @@ impl Seen {
             }
             let topic =
                 expectation.topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default();
-            let name = format!("unmet: {}{topic} {}", expectation.metric, expectation.expected);
+            let name = format!("unmet: {}{topic} {}", expectation.name, expectation.expected);
             if expectation.figure.is_some_and(faultline_timeline::Figure::is_of_commit_failures) {
                 seen.commit_errors.insert(name.clone());
             }
@@ -511,7 +511,7 @@ mod tests {
 
         for variant in 1..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::default());
-            let lost = JudgedRun::figures(&scenario, variant, &outcome).figures.shown(Lost);
+            let lost = JudgedRun::with_figures(&scenario, variant, &outcome).figures.shown(Lost);
             assert!(lost > 0);
 
             let seen = JudgedRun::on_kafka(&scenario, variant, &outcome, String::new()).figures;
@@ -615,7 +615,7 @@ mod tests {
             config = { 'request.timeout.ms' = 1000, 'delivery.timeout.ms' = 2000 }";
         let scenario = faultline_scenario::parse("mine", "", text).unwrap();
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
-        let model = [Seen::of(&JudgedRun::figures(&scenario, 0, &outcome), &outcome)];
+        let model = [Seen::of(&JudgedRun::with_figures(&scenario, 0, &outcome), &outcome)];
 
         for has_unseen_attempts in [false, true] {
             let real = Seen { has_unseen_attempts, ..model[0].clone() };

@@ -402,7 +402,7 @@ mod tests {
         let twin = JudgedRun::of(&model, 0, &outcome);
 
         for (records, agrees) in [(10, true), (3, false)] {
-            let mut real = JudgedRun::figures(&model, 0, &outcome);
+            let mut real = JudgedRun::with_figures(&model, 0, &outcome);
             real.recording.model = decided(&model, 1, &with(records)).on_model(&twin);
 
             let look = faultline_report::Look::plain(200);
@@ -546,7 +546,7 @@ mod tests {
         let lucky = with("1");
         let safe = with("all");
         let loses = |seed: &u64| {
-            JudgedRun::figures(&lucky, 0, &run_one(&lucky, 0, *seed, RunOptions::default()))
+            JudgedRun::with_figures(&lucky, 0, &run_one(&lucky, 0, *seed, RunOptions::default()))
                 .figures
                 .shown(Lost)
                 > 0

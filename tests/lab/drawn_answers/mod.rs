@@ -725,7 +725,7 @@ fn no_expectation_is_met_by_a_figure_whose_clients_are_missing() {
 
         let played = play(&case.text);
         for expected in &played.run.conclusion.expectations {
-            let is_measured = if expected.metric == of_groups { has_group } else { has_acks };
+            let is_measured = if expected.name == of_groups { has_group } else { has_acks };
             played.assert(expected.is_checked() == is_measured);
         }
     }
@@ -998,7 +998,7 @@ fn a_row_has_the_length_of_a_wait_that_is_too_short_to_be_harm() {
         case.fault("crash", MEMBER, crashed..crashed + 1);
 
         let played = play(&case.text).investigated();
-        let figure = played.experiment().goal.figure.figure().unwrap();
+        let figure = played.experiment().goal.harm.figure().unwrap();
         let remedy = played.run.remedy.as_ref().unwrap();
         let own = play(&remedy.scenario).run.figures.shown(figure);
         played.assert(figure.is_time() && own > 0 && remedy.tried.worst >= Some(own));

@@ -129,7 +129,7 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
     }
     let without = |part| {
         let scenario = case.scenario(Some(part));
-        JudgedRun::figures(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
+        JudgedRun::with_figures(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
     };
     let alone = without(Part::Harmless);
     let control = (!case.numbers(Part::Planted).is_empty()).then(|| without(Part::Planted));

@@ -58,7 +58,7 @@ pub struct Figures {
     pub disk_use: DiskUse,
 }
 
-/// The records and the latency of one topic. [`Figures::figure_in`] has its other figures.
+/// The records and the latency of one topic. [`Figures::get_in`] has its other figures.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Topic {
     pub counts: Counts,
@@ -117,30 +117,30 @@ impl Figures {
 
     /// The value of a figure, or `None` if the run has no client or no sample that could show it.
     /// After a failover, the figures that a target has are those of the target.
-    pub fn figure(&self, figure: Figure) -> Option<u64> {
-        self.figure_in(view_of_clients(figure, self.failover.as_ref()), figure)
+    pub fn get(&self, figure: Figure) -> Option<u64> {
+        self.get_in(view_of_clients(figure, self.failover.as_ref()), figure)
     }
 
     /// The value of a figure in a chosen cluster or topic, or `None` if it was not measured there.
-    pub fn figure_in(&self, view: View, figure: Figure) -> Option<u64> {
+    pub fn get_in(&self, view: View, figure: Figure) -> Option<u64> {
         self.values.get(&(view, figure)).copied()
     }
 
     /// The value of a figure, or zero if it was not measured. An expectation must tell those two
-    /// apart, and so uses [`Figures::figure`].
+    /// apart, and so uses [`Figures::get`].
     pub fn shown(&self, figure: Figure) -> u64 {
-        self.figure(figure).unwrap_or(0)
+        self.get(figure).unwrap_or(0)
     }
 
     /// The value of a figure in a chosen cluster or topic, or zero if it was not measured there.
     pub fn shown_in(&self, view: View, figure: Figure) -> u64 {
-        self.figure_in(view, figure).unwrap_or(0)
+        self.get_in(view, figure).unwrap_or(0)
     }
 
     /// All harm of one kind that the clients had. Its amount may be zero.
     pub fn total(&self, kind: Harm) -> Total {
         if let Harm::Beyond(bound) = kind {
-            let value = self.figure_in(bound.view, bound.figure);
+            let value = self.get_in(bound.view, bound.figure);
             let amount = value.map_or(0, |value| bound.amount(value));
             return Total { kind, amount, cluster: Side::Source };
         }

@@ -12,7 +12,7 @@ use faultline_verdict::{Goal, View};
 /// The text of the scenario that was `tried`, which passes only if it reaches the goal. `None` if
 /// Kafka cannot play it, or does not show the figure in question.
 pub(super) fn of(tried: &Scenario, goal: Goal, change: &str, seed: u64) -> Option<String> {
-    let metric = goal.figure.figure().map_or(goal.figure.name(), |figure| figure.name());
+    let metric = goal.harm.figure().map_or(goal.harm.name(), |figure| figure.name());
     if !is_playable_on_kafka(&tried.variants[0]) || !is_seen_on_kafka(metric) {
         return None;
     }
@@ -20,7 +20,7 @@ pub(super) fn of(tried: &Scenario, goal: Goal, change: &str, seed: u64) -> Optio
     let title = format!("The harm is gone after this change: {change}.");
     let mut scenario = Scenario { title, seed, ..tried.clone() };
     if !goal.must_pass {
-        scenario.variants[0].expect = vec![expectation(goal.figure, metric)?];
+        scenario.variants[0].expect = vec![expectation(goal.harm, metric)?];
     }
 
     // Not every kind of harm has a metric.

@@ -206,7 +206,7 @@ impl<'s> Search<'s, '_> {
                 && !attempt.is_rejected
                 && after.is_some_and(|after| after * 2 <= before)
         };
-        let is_any_wait = !self.goal.must_pass && self.goal.figure.is_time();
+        let is_any_wait = !self.goal.must_pass && self.goal.harm.is_time();
         self.has_fix() || (is_any_wait && self.attempts.iter().any(halves))
     }
 
@@ -557,7 +557,7 @@ impl<'s> Search<'s, '_> {
         }
 
         if let Some(run) = &attempt.full_size {
-            if !guards::has_fallen(goal, report.figures.total(goal.figure).amount, run) {
+            if !guards::has_fallen(goal, report.figures.total(goal.harm).amount, run) {
                 return Ok(None);
             }
             has_passed &= goal::is_met(goal, run);

@@ -19,7 +19,7 @@ pub(super) fn costs(
 ) -> Vec<Effect> {
     // A new stall already shows as late or unprocessed records.
     let mut ignored = vec![remedied, remedied.counted_as(), Harm::Stall];
-    ignored.extend(goal.figure.figure().and_then(Harm::of));
+    ignored.extend(goal.harm.figure().and_then(Harm::of));
 
     // Records that were not processed at all had no delay to compare with.
     let amount = |trial: &Trial, harm| trial.report.figures.total(harm).amount;
@@ -106,7 +106,7 @@ fn rise_ms(unchanged: &Trial, changed: &Trial) -> u64 {
     let before = match unchanged.report.figures.produce_latency_ms {
         Some(latency) => latency.p50,
         // A producer with acks=0 waits for nothing.
-        None if unchanged.report.figures.figure(Figure::WriteOutage).is_none() => 0.0,
+        None if unchanged.report.figures.get(Figure::WriteOutage).is_none() => 0.0,
         // A producer whose sends all fail has no latency to compare with.
         None => return 0,
     };

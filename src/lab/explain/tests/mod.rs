@@ -116,7 +116,7 @@ fn describe_figures(figures: &Figures) -> String {
         }
     }
     for figure in [Figure::Lost, Figure::WriteOutage] {
-        if figures.figure(figure).is_none() {
+        if figures.get(figure).is_none() {
             shown.push(format!("{}=unmeasured", figure.name()));
         }
     }

@@ -87,7 +87,7 @@ impl Played {
     }
 
     pub fn of(scenario: &Scenario, outcome: &RunOutcome) -> Played {
-        let report = JudgedRun::figures(scenario, 0, outcome);
+        let report = JudgedRun::with_figures(scenario, 0, outcome);
         let (failure, of_release) = known::judge(scenario, &report, Class::Bug);
 
         let expectations = &report.conclusion.expectations;

@@ -81,7 +81,7 @@ fn check_writes(
         .figures
         .produce_latency_ms
         .map(|latency| [latency.p50, latency.p99, latency.max].map(|ms| ms as u64));
-    let has_outage = report.figures.figure(Figure::WriteOutage).is_some();
+    let has_outage = report.figures.get(Figure::WriteOutage).is_some();
     let outages = if has_outage { Some(sends.outage_ms(run)) } else { None };
     let (outage, longest_outage) = outages.unzip();
 
@@ -92,14 +92,14 @@ fn check_writes(
         differs("aborted", counts.aborted, own.aborted),
         differs("lost", acked_and_missing, own.acked_and_missing),
         differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
-        differs("write-outage", report.figures.figure(Figure::WriteOutage), outage),
+        differs("write-outage", report.figures.get(Figure::WriteOutage), outage),
         differs(
             "longest-write-outage",
-            report.figures.figure(Figure::LongestWriteOutage),
+            report.figures.get(Figure::LongestWriteOutage),
             longest_outage,
         ),
         differs("latency", latency, sends.latency_ms(run)),
-        differs("throughput", report.figures.figure(Figure::Throughput), sends.throughput(run)),
+        differs("throughput", report.figures.get(Figure::Throughput), sends.throughput(run)),
     ];
     figures.into_iter().flatten().next()
 }
@@ -114,7 +114,7 @@ fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Optio
         report.applications.iter().map(|program| program.reprocessed).sum();
 
     let figures = [
-        differs("stall", report.figures.figure(Figure::Stall), reads.unread_ms),
+        differs("stall", report.figures.get(Figure::Stall), reads.unread_ms),
         differs(
             "unprocessed",
             readings.iter().map(|reading| reading.unprocessed).sum(),
@@ -165,7 +165,7 @@ fn check_losses(run: &Run<'_>, own: &Counts, report: &JudgedRun) -> Option<Failu
 
 fn check_commits(run: &Run<'_>, report: &JudgedRun) -> Option<Failure> {
     let groups = report.figures.groups.unwrap_or_default();
-    let commit_outage_ms = report.figures.figure(Figure::CommitOutage);
+    let commit_outage_ms = report.figures.get(Figure::CommitOutage);
     let commits = commits::Commits::of(run);
 
     let figures = [
@@ -234,7 +234,7 @@ fn check_totals(
         exceeds(
             "a still group does not read",
             reads.least_unread_ms,
-            report.figures.figure(Figure::Stall).unwrap_or(0),
+            report.figures.get(Figure::Stall).unwrap_or(0),
         ),
         exceeds(
             "outages fit into the run",

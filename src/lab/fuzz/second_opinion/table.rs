@@ -61,6 +61,6 @@ pub fn check(run: &JudgedRun) -> Option<Failure> {
         (Rto, target.rto_ms),
     ];
     on_target.into_iter().find_map(|(figure, count)| {
-        differs(figure.name(), run.figures.figure_in(View::TARGET, figure), count)
+        differs(figure.name(), run.figures.get_in(View::TARGET, figure), count)
     })
 }

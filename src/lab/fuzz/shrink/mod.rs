@@ -166,11 +166,11 @@ fn wrong_metrics<'a>(
     let failed = expectations
         .iter()
         .filter(|claim| claim.has_failed())
-        .map(|claim| claim.damage.map_or(claim.metric, Damage::name).to_owned());
+        .map(|claim| claim.damage.map_or(claim.name, Damage::name).to_owned());
     let unchecked = expectations.iter().filter(|claim| {
         matches!(claim.check, Check::Unchecked(obstacle) if obstacle != Obstacle::FaultsTooLate)
     });
-    let unchecked = unchecked.map(|claim| format!("{}-unchecked", claim.metric));
+    let unchecked = unchecked.map(|claim| format!("{}-unchecked", claim.name));
     failed.chain(unnamed.map(|finding| finding.rule.to_string())).chain(unchecked).collect()
 }
 

@@ -84,19 +84,19 @@ impl Fix {
 
         let header = [
             language.plain("change-heading"),
-            language.say("worst-heading", json!({ "name": name_of(goal.figure) })),
+            language.say("worst-heading", json!({ "name": name_of(goal.harm) })),
             seeds_heading(goal, language),
         ];
 
-        let limit = match (&experiment.small_copy, goal.figure) {
+        let limit = match (&experiment.small_copy, goal.harm) {
             (Some(copy), _) => copy.limit,
             (None, Harm::Beyond(bound)) => Some(bound.limit),
             (None, _) => None,
         };
         let limit = limit.filter(|limit| *limit > 0);
-        let own = match goal.figure {
+        let own = match goal.harm {
             _ if experiment.small_copy.is_some() => None,
-            Harm::Beyond(bound) => run.figures.figure_in(bound.view, bound.figure),
+            Harm::Beyond(bound) => run.figures.get_in(bound.view, bound.figure),
             harm => Some(run.figures.total(harm).amount),
         };
         let values = shown.clone().filter_map(|tried| tried.worst).chain(limit).chain(own);
@@ -150,7 +150,7 @@ pub fn confirming_command(run: &JudgedRun) -> Option<String> {
 }
 
 fn seeds_heading(goal: Goal, language: Language) -> String {
-    let fields = match goal.figure {
+    let fields = match goal.harm {
         _ if goal.must_pass => json!({ "goal": "pass" }),
         Harm::Beyond(bound) if bound.limit > 0 => {
             json!({ "goal": "within", "limit": value_of(goal, Some(bound.limit), language) })
@@ -163,7 +163,7 @@ fn seeds_heading(goal: Goal, language: Language) -> String {
 
 fn value_of(goal: Goal, value: Option<u64>, language: Language) -> String {
     match value {
-        Some(value) => in_unit(goal.figure.is_time(), value, language),
+        Some(value) => in_unit(goal.harm.is_time(), value, language),
         None => language.plain("not-measured"),
     }
 }
@@ -180,7 +180,7 @@ fn passing(tried: &TriedChange, language: Language) -> String {
 pub(crate) fn row_sentence(goal: Goal, tried: &TriedChange, language: Language) -> String {
     let fields = json!({
         "change": tried.change.get(language),
-        "name": name_of(goal.figure),
+        "name": name_of(goal.harm),
         "value": value_of(goal, tried.worst, language),
         "heading": seeds_heading(goal, language),
         "passing": passing(tried, language),
@@ -197,7 +197,7 @@ pub fn remedy_text(goal: Goal, remedy: &Remedy, language: Language) -> String {
 fn limits_and_price(remedy: &Remedy, language: Language) -> Vec<String> {
     let mut paragraphs = Vec::new();
     if let Some(unmet) = &remedy.unmet {
-        let name = format!("{}{}", unmet.metric, unmet.place(language));
+        let name = format!("{}{}", unmet.name, unmet.place(language));
         paragraphs.push(if let Check::Unchecked(obstacle) = unmet.check {
             let fields = json!({ "name": name, "reason": obstacle.clause(language) });
             language.say("not-enough-unchecked", fields)
@@ -243,7 +243,7 @@ pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> 
     let fields = json!({ "records": copy.records, "all": all, "is_weighted": copy.is_weighted });
     let mut sentences = vec![language.say("on-small-copy", fields)];
 
-    if Reduction::scales(name_of(experiment.goal.figure)) && !experiment.trials.is_empty() {
+    if Reduction::scales(name_of(experiment.goal.harm)) && !experiment.trials.is_empty() {
         let limit = copy.limit.filter(|limit| *limit > 0);
         sentences.push(language.say("counts-of-copy", json!({ "limit": limit })));
     }
@@ -252,7 +252,7 @@ pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> 
             Some(full_size) => language.say(
                 "at-full-size",
                 json!({
-                    "name": name_of(experiment.goal.figure),
+                    "name": name_of(experiment.goal.harm),
                     "value": value_of(experiment.goal, full_size.value, language),
                     "seed": run.seed.to_string(),
                     "has_passed": full_size.has_passed && remedy.kind != RemedyKind::Closest,

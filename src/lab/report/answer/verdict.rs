@@ -1,7 +1,7 @@
 //! The first part of an answer: each expectation once, with its value and its limit. Without any,
 //! the harms take that place.
 
-use faultline_scenario::{Comparison, MetricKind, metric, split_label};
+use faultline_scenario::{Comparison, MetricKind, metric_info, split_label};
 use indexmap::{IndexMap, IndexSet};
 use itertools::Itertools as _;
 use serde::Serialize;
@@ -85,7 +85,7 @@ impl Results {
         let own = variants.iter().find(|runs| runs[0].label == label).expect("it is among all");
         let of_whole_run = tallies(own).into_iter().map(|tally| tally.worst);
         let mut shown =
-            Vec::from_iter(of_whole_run.filter(|it| it.topic.is_none()).map(|it| it.metric));
+            Vec::from_iter(of_whole_run.filter(|it| it.topic.is_none()).map(|it| it.name));
 
         if let [runs] = variants[..] {
             let mut rows = expectation_rows(runs, &[], language);
@@ -231,7 +231,7 @@ fn plain_rows(runs: &[JudgedRun], language: Language) -> Vec<Row> {
 
     let mut rows = Vec::new();
     for figure in [Lost, Acked, Processed, Latency, ProcessingDelay, CommittedLag] {
-        if runs.iter().any(|run| run.figures.figure(figure).is_some()) {
+        if runs.iter().any(|run| run.figures.get(figure).is_some()) {
             let name = figure.name().to_owned();
             let value = cell(runs, figure, language);
             let text = language.say("row-value", json!({ "name": name, "value": value }));
@@ -255,7 +255,7 @@ fn tallies(runs: &[JudgedRun]) -> Vec<Tally<'_>> {
     let mut results: IndexMap<_, Vec<(&ExpectationReport, &JudgedRun)>> = IndexMap::new();
     for run in runs {
         for it in &run.conclusion.expectations {
-            let key = (it.metric, &it.topic, it.cluster, &it.expected);
+            let key = (it.name, &it.topic, it.cluster, &it.expected);
             results.entry(key).or_default().push((it, run));
         }
     }
@@ -285,7 +285,7 @@ fn expectation_rows(runs: &[JudgedRun], columns: &[Figure], language: Language) 
 
     let mut rows = Vec::new();
     for tally in &tallies {
-        let ExpectationReport { metric, topic, .. } = tally.worst;
+        let ExpectationReport { name: metric, topic, .. } = tally.worst;
         let row = tally.row(columns, language);
         rows.push(row.with_model(tally.run, metric, topic.as_deref(), language));
     }
@@ -310,7 +310,7 @@ impl Tally<'_> {
             Check::Unchecked(_) => ("?", Tone::Bad),
         };
 
-        let name = format!("{}{}", worst.metric, worst.place(language));
+        let name = format!("{}{}", worst.name, worst.place(language));
         let found = found(worst, language);
         let limit = limit_of(worst, language);
         let expected = language.say("row-expected", json!({ "limit": limit }));
@@ -368,7 +368,7 @@ pub(super) fn has_harmed_records(expectation: &ExpectationReport) -> bool {
 }
 
 fn is_time(expectation: &ExpectationReport) -> bool {
-    metric(expectation.metric).is_some_and(|metric| metric.kind == MetricKind::Millis)
+    metric_info(expectation.name).is_some_and(|metric| metric.kind == MetricKind::Millis)
 }
 
 /// The value of an expectation. A time near its limit keeps all digits, because rounding could
@@ -441,7 +441,7 @@ fn differs(variants: &[&[JudgedRun]], figure: Figure) -> bool {
 }
 
 fn worst_value(runs: &[JudgedRun], figure: Figure) -> Option<u64> {
-    let values = runs.iter().filter_map(|run| run.figures.figure(figure));
+    let values = runs.iter().filter_map(|run| run.figures.get(figure));
     if figure.is_cost() { values.max() } else { values.min() }
 }
 

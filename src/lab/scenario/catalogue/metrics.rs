@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// A number of a run that `[expect]` can compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Metric {
+pub struct MetricInfo {
     pub name: &'static str,
     pub kind: MetricKind,
     /// The things that the metric counts, as Markdown.
@@ -27,8 +27,8 @@ pub enum MetricKind {
 }
 
 /// Every metric that an expectation may name.
-pub static METRICS: LazyLock<Vec<Metric>> =
-    LazyLock::new(|| include_str!("metrics.tsv").lines().map(Metric::from_row).collect());
+pub static METRICS: LazyLock<Vec<MetricInfo>> =
+    LazyLock::new(|| include_str!("metrics.tsv").lines().map(MetricInfo::from_row).collect());
 
 /// A metric that many scenarios need.
 pub struct UsualMetric {
@@ -122,13 +122,13 @@ pub const FORMER_METRICS: [(&str, &str); 14] = [
 ];
 
 /// Returns the metric with this present or former name.
-pub fn metric(name: &str) -> Option<Metric> {
+pub fn metric_info(name: &str) -> Option<MetricInfo> {
     let renamed = FORMER_METRICS.iter().find(|(former, _)| *former == name);
     let name = renamed.map_or(name, |(_, present)| present);
     METRICS.iter().copied().find(|metric| metric.name == name)
 }
 
-impl Metric {
+impl MetricInfo {
     /// Formats a value as files write it: `500`, `30s`.
     pub fn format_value(&self, value: u64) -> String {
         match self.kind {
@@ -137,7 +137,7 @@ impl Metric {
         }
     }
 
-    fn from_row(row: &'static str) -> Metric {
+    fn from_row(row: &'static str) -> MetricInfo {
         let (name, kind, description) = match row.split('\t').collect::<Vec<_>>()[..] {
             [name, "anomaly", description] => (name, MetricKind::Anomaly, description),
             [name, "violation", description] => (name, MetricKind::Violation, description),
@@ -145,6 +145,6 @@ impl Metric {
             [name, "time", description] => (name, MetricKind::Millis, description),
             _ => panic!("a line of metrics.tsv has a name, a kind and a description: {row}"),
         };
-        Metric { name, kind, description }
+        MetricInfo { name, kind, description }
     }
 }

@@ -9,7 +9,7 @@ use crate::catalogue::{
 };
 use crate::faults::{ActionSyntax, FAMILIES};
 use crate::vocabulary::*;
-use crate::{METRICS, Metric, MetricKind, disk};
+use crate::{METRICS, MetricInfo, MetricKind, disk};
 
 const PATH: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/scenario-reference.md");
@@ -114,10 +114,10 @@ fn usual_metrics() -> String {
 
 fn metrics(kinds: &[MetricKind]) -> String {
     let chosen = METRICS.iter().filter(|metric| kinds.contains(&metric.kind));
-    markdown(["Metric", "Kind", "Counts"], chosen.map(metric_row))
+    markdown(["MetricInfo", "Kind", "Counts"], chosen.map(metric_row))
 }
 
-fn metric_row(metric: &Metric) -> [String; 3] {
+fn metric_row(metric: &MetricInfo) -> [String; 3] {
     let kind = match metric.kind {
         MetricKind::Anomaly => "anomaly",
         MetricKind::Violation => "violation",

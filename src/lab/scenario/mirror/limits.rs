@@ -13,7 +13,7 @@ use crate::faults::BadReference;
 use crate::table::Section;
 use crate::{
     Action, AdminAction, Expectation, Fault, MetricKind, ProcessAction, Role, Side, Subject,
-    TARGET_METRICS, Target, Variant, Workload, metric,
+    TARGET_METRICS, Target, Variant, Workload, metric_info,
 };
 
 const GROUP_REFRESH: &str = "refresh.groups.interval.seconds";
@@ -119,7 +119,7 @@ pub fn wrong_metric(
     (cluster, topic): (Option<Side>, Option<&str>),
     variant: &Variant,
 ) -> Option<String> {
-    let metric = metric(name)?;
+    let metric = metric_info(name)?;
     let is_of_mirror = name.starts_with("mirror-") || ["rpo", "rto"].contains(&name);
     if variant.mirror.is_none() {
         if cluster.is_some() {

@@ -19,7 +19,7 @@ pub(super) use value::{ToToml, Verbatim, non_empty, scalar};
 
 use super::catalogue::{
     Absent, CLOCK, CLUSTER, Client, FAULT, LINK, MetricKind, TOLERATE, TOP, TOPIC, Table, WORKLOAD,
-    metric,
+    metric_info,
 };
 use super::edit::Place;
 use super::model::{Axis, Cluster, Comparison, Expectation, Scenario, Variant};
@@ -341,11 +341,11 @@ fn pins(expectation: &Expectation) -> Vec<String> {
 /// its comparison.
 fn expected(Expectation { metric: name, compare, value, .. }: &Expectation) -> String {
     let is_time =
-        *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
+        *value > 0 && metric_info(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
     if *compare == Comparison::Eq && !is_time {
         return format!("{name} = {value}");
     }
     let value =
-        metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
+        metric_info(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
     format!("{name} = {}", quoted(&format!("{compare} {value}")))
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use faultline_fuzz::incidents::{Case, Cell, IncidentResult, Row, Table};
 use faultline_fuzz::load::PACE;
 use faultline_report::{Figure, Language, Look, Verdict, count, list, wrap};
-use faultline_scenario::{Expectation, FaultKind, Tolerance, metric, render};
+use faultline_scenario::{Expectation, FaultKind, Tolerance, metric_info, render};
 use itertools::Itertools as _;
 use serde::Serialize;
 
@@ -208,7 +208,7 @@ fn subject(expected: &Expectation) -> String {
 }
 
 fn limit(expected: &Expectation) -> String {
-    let known = metric(&expected.metric).expect("the reader knows every metric");
+    let known = metric_info(&expected.metric).expect("the reader knows every metric");
     let limit = format!("{} {}", expected.compare, known.format_value(expected.value));
     limit.trim_start_matches("== ").to_owned()
 }

@@ -113,6 +113,7 @@ postponed-faults = {$numbers_count ->
     [1] fault
    *[other] faults
     } {$numbers} had to wait for [tolerate] until {$times}
+fault-cut-short = `duration` ended fault {$number} after {$lasted_ms} of its {$for_ms}
 late-faults = {$numbers_count ->
     [1] fault
    *[other] faults

@@ -110,6 +110,7 @@ problem-of-fault = 故障 {$number}（`{$what}`{$line ->
    *[other] ，第 {$line} 行
     }）{$problem}
 postponed-faults = 故障 {$numbers} 因 `[tolerate]` 而等待到 {$times}
+fault-cut-short = 故障 {$number} 本应持续 {$for_ms}，但 `duration` 使它在 {$lasted_ms} 后就结束了
 late-faults = 负载在 {$time} 就已结束，故障 {$numbers} 在此之后才开始
 
 ## Changes that are more than a setting

@@ -18,7 +18,7 @@ use faultline_report::player::{
     self, Change, Focus, LANGUAGES, Question, Scene, Stop, Tab, Texts, lesson_html,
     shared_lesson_html,
 };
-use faultline_report::{JudgedRun, Text, metric_text, modules, script};
+use faultline_report::{JudgedRun, Text, modules, script, value_text};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped, ShippedScenario, Variant, When, label_has};
 use faultline_timeline::progress::Progress;
@@ -254,7 +254,7 @@ impl Lesson {
         let refuted = refuted.map(|claim| {
             format!(
                 "[expect]: `{}` is {}, not {}",
-                claim.metric,
+                claim.name,
                 claim.actual,
                 claim.expected.trim_start_matches("== ")
             )
@@ -277,7 +277,7 @@ impl Lesson {
             let (mut told, found) = stop.tell(at, &|name| {
                 let of_moment =
                     progress.number(&self.partition, name).or_else(|| files::number(spans?, name));
-                of_moment.or_else(|| metric_text(&report, name))
+                of_moment.or_else(|| value_text(&report, name))
             });
             if !found.is_empty() || (is_refuted && stop.expect.is_empty()) {
                 for (text, doubt) in told.say.values_mut().zip(DOUBT) {

@@ -107,7 +107,7 @@ pub(super) fn damage_of(run: &Run) -> String {
             Some(Figure::Distinct) => format!("{} missing{place}", count(failed.missing, "record")),
             Some(Figure::Read) => format!("only {records}{place}"),
             Some(Figure::Redundant) => format!("{records} repeated{place}"),
-            _ => format!("{records} {}{place}", failed.metric),
+            _ => format!("{records} {}{place}", failed.name),
         });
     }
 

@@ -265,7 +265,7 @@ impl Dashboard<'_> {
 
     fn wait(&mut self, wait: &Wait) {
         let Wait { figure, view, subject, periods } = wait;
-        let Some(value) = self.run.figures.figure_in(*view, *figure) else { return };
+        let Some(value) = self.run.figures.get_in(*view, *figure) else { return };
         let (Some(first), Some(last)) = (periods.first(), periods.last()) else { return };
 
         let text = self.with_limit(*figure, value);
