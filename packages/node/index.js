@@ -109,9 +109,9 @@ export class History {
     this.expect("repeated=0");
   }
 
-  /** Fails unless the whole file has these figures, such as "lost=0,repeated<=5". @param {string} figures */
-  expect(figures) {
-    run("check", this.#path, "--expect", figures);
+  /** Fails unless the whole file has these metrics, such as "lost=0,repeated<=5". @param {string} metrics */
+  expect(metrics) {
+    run("check", this.#path, "--expect", metrics);
   }
 
   /** @param {string} f @param {string} type @param {object[]} value */

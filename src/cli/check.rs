@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use faultline_judge::check::{
-    self, Allowance, Anomalies, Anomaly, Context, Evidence, GroupFigures, LostWrite, Measured,
+    self, Allowance, Anomalies, Anomaly, Context, Evidence, GroupMetrics, LostWrite, Measured,
     Options, Percentiles, Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
@@ -101,7 +101,7 @@ impl Outcome {
     }
 
     /// Returns why a group may skip its records. Records that no client read are treated as lost.
-    fn reason_to_skip(&self, group: &GroupFigures) -> Option<&Allowance> {
+    fn reason_to_skip(&self, group: &GroupMetrics) -> Option<&Allowance> {
         let name =
             if group.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite };
         self.allowance(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
@@ -109,7 +109,7 @@ impl Outcome {
 
     /// Returns the groups that skipped records, unless the judge of a run has already decided about
     /// them.
-    fn skipping(&self) -> impl Iterator<Item = &GroupFigures> {
+    fn skipping(&self) -> impl Iterator<Item = &GroupMetrics> {
         self.measured.groups.iter().filter(|group| group.skipped > 0 && !self.is_judged)
     }
 
@@ -175,12 +175,12 @@ impl Outcome {
 
     fn findings(&self, is_wanted: fn(Option<&Allowance>) -> bool) -> Vec<String> {
         let mut findings = Vec::new();
-        for figures in self.skipping() {
-            if is_wanted(self.reason_to_skip(figures)) {
+        for metrics in self.skipping() {
+            if is_wanted(self.reason_to_skip(metrics)) {
                 findings.push(format!(
                     "group {} skipped {}",
-                    figures.group,
-                    records(figures.skipped)
+                    metrics.group,
+                    records(metrics.skipped)
                 ));
             }
         }
@@ -468,10 +468,10 @@ fn ruled(row: &Allowance) -> String {
     }
 }
 
-fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, look: Look) {
-    let GroupFigures {
+fn write_group(text: &mut String, outcome: &Outcome, metrics: &GroupMetrics, look: Look) {
+    let GroupMetrics {
         group, processed, reprocessed, written_twice, skipped, read_by_others, ..
-    } = figures;
+    } = metrics;
     let _ = writeln!(text, "\nGroup {group}");
     let _ =
         writeln!(text, "  processed {}, {reprocessed} of them more than once", records(*processed));
@@ -488,12 +488,12 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
         "  skipped {skipped} acknowledged {noun}{}",
         if *skipped > 0 { ":" } else { "" }
     );
-    for record in &figures.first_skipped {
+    for record in &metrics.first_skipped {
         let _ =
             writeln!(text, "    {} at offset {} of {}", record.value, record.offset, record.key);
     }
-    if *skipped > figures.first_skipped.len() as u64 {
-        let _ = writeln!(text, "    … {} more", skipped - figures.first_skipped.len() as u64);
+    if *skipped > metrics.first_skipped.len() as u64 {
+        let _ = writeln!(text, "    … {} more", skipped - metrics.first_skipped.len() as u64);
     }
     if *skipped == 0 || outcome.is_judged {
         return;
@@ -509,14 +509,14 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
         ),
     };
     wrap(text, &note, "  ", look);
-    if let Some(row) = outcome.reason_to_skip(figures) {
+    if let Some(row) = outcome.reason_to_skip(metrics) {
         wrap(text, &format!("This is {}.", ruled(row)), "  ", look);
     }
 }
 
 fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     let _ = writeln!(text, "\nMeasured");
-    let mut line = |figures: &str| wrap(text, figures, "  ", look);
+    let mut line = |metrics: &str| wrap(text, metrics, "  ", look);
     let values = &measured.values;
     line(&format!(
         "values: {} sent, {} acknowledged, {} failed, {} unknown ({} of them never read), {} read",
@@ -549,7 +549,7 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
         line(&format!("… and in {} more keys", stretches.len() - KEYS_MAX));
     }
 
-    // Groups have figures of their own.
+    // Groups have metrics of their own.
     if measured.groups.is_empty()
         && let Some(most) = measured.consumed.most.first()
     {

@@ -1,4 +1,4 @@
-//! `faultline check --expect` compares the figures of a history with those that a developer wants.
+//! `faultline check --expect` compares the metrics of a history with those that a developer wants.
 //! Whether Kafka allows the harm plays no part.
 
 use std::collections::BTreeSet;
@@ -6,11 +6,11 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use faultline_judge::check::{Anomalies, Anomaly, Evidence, Measured, records};
-use faultline_report::Figure;
+use faultline_report::Metric;
 
-/// The figures that a history can show.
-const FIGURES: [Figure; 6] = {
-    use Figure::*;
+/// The metrics that a history can show.
+const METRICS: [Metric; 6] = {
+    use Metric::*;
     [Lost, Skipped, Duplicated, Reprocessed, Repeated, Processed]
 };
 
@@ -18,7 +18,7 @@ const FIGURES: [Figure; 6] = {
 #[derive(Clone, Debug)]
 pub struct Expectation {
     text: String,
-    figure: Figure,
+    metric: Metric,
     allowed: RangeInclusive<u64>,
 }
 
@@ -27,7 +27,7 @@ impl FromStr for Expectation {
 
     fn from_str(text: &str) -> Result<Expectation, String> {
         let mistake = || {
-            let names = FIGURES.map(Figure::name).join(", ");
+            let names = METRICS.map(Metric::name).join(", ");
             format!("expected one of {names}, then =, <= or >= and a number, not `{text}`")
         };
 
@@ -39,12 +39,12 @@ impl FromStr for Expectation {
             _ => (name, number..=number),
         };
 
-        let figure = match name.trim() {
+        let metric = match name.trim() {
             // This is its former name.
-            "duplicate" => Figure::Repeated,
-            name => FIGURES.into_iter().find(|figure| figure.name() == name).ok_or_else(mistake)?,
+            "duplicate" => Metric::Repeated,
+            name => METRICS.into_iter().find(|metric| metric.name() == name).ok_or_else(mistake)?,
         };
-        Ok(Expectation { text: text.trim().to_owned(), figure, allowed })
+        Ok(Expectation { text: text.trim().to_owned(), metric, allowed })
     }
 }
 
@@ -71,7 +71,7 @@ impl Found<'_> {
     /// that they do.
     pub fn unmet(&self, expectations: &[Expectation]) -> Vec<String> {
         let mut unmet = self.idleness();
-        let names_skipped = expectations.iter().any(|expected| expected.figure == Figure::Skipped);
+        let names_skipped = expectations.iter().any(|expected| expected.metric == Metric::Skipped);
         unmet.extend(
             expectations.iter().filter_map(|expected| self.problem(expected, names_skipped)),
         );
@@ -79,24 +79,24 @@ impl Found<'_> {
     }
 
     fn problem(&self, expectation: &Expectation, names_skipped: bool) -> Option<String> {
-        let Expectation { text, figure, allowed } = expectation;
-        let found = self.figure(*figure);
+        let Expectation { text, metric, allowed } = expectation;
+        let found = self.metric(*metric);
         if !allowed.contains(&found) {
-            return Some(format!("{} {} (expected {text})", records(found), figure.name()));
+            return Some(format!("{} {} (expected {text})", records(found), metric.name()));
         }
 
         let skipped: u64 = self.measured.groups.iter().map(|group| group.missed).sum();
-        match figure {
-            Figure::Lost if self.measured.values.acknowledged == 0 => {
+        match metric {
+            Metric::Lost if self.measured.values.acknowledged == 0 => {
                 Some("no send was acknowledged, so losses cannot be counted".to_owned())
             }
             // A history shows a skipped record as lost, unless a second consumer has read it. So
             // skipped records count against `lost` if they have no limit of their own.
-            Figure::Lost if !names_skipped && found + skipped > *allowed.end() => Some(format!(
+            Metric::Lost if !names_skipped && found + skipped > *allowed.end() => Some(format!(
                 "{} skipped (expected {text}; `skipped<=N` allows that)",
                 records(skipped)
             )),
-            Figure::Skipped | Figure::Reprocessed if self.measured.groups.is_empty() => {
+            Metric::Skipped | Metric::Reprocessed if self.measured.groups.is_empty() => {
                 Some(format!("{text} was not checked, because the history names no group"))
             }
             _ => None,
@@ -116,17 +116,17 @@ impl Found<'_> {
         lost
     }
 
-    fn figure(&self, figure: Figure) -> u64 {
+    fn metric(&self, metric: Metric) -> u64 {
         let groups = self.measured.groups.iter();
-        match figure {
-            Figure::Lost => self.lost(),
-            Figure::Skipped => {
+        match metric {
+            Metric::Lost => self.lost(),
+            Metric::Skipped => {
                 groups.map(|group| group.missed + group.skipped - group.read_by_others).sum()
             }
-            Figure::Duplicated => self.anomalies.evidence(Anomaly::Duplicate).len() as u64,
-            Figure::Reprocessed => groups.map(|group| group.read_again).sum(),
-            Figure::Repeated => self.figure(Figure::Duplicated) + self.figure(Figure::Reprocessed),
-            // Only `processed` is left of `FIGURES`.
+            Metric::Duplicated => self.anomalies.evidence(Anomaly::Duplicate).len() as u64,
+            Metric::Reprocessed => groups.map(|group| group.read_again).sum(),
+            Metric::Repeated => self.metric(Metric::Duplicated) + self.metric(Metric::Reprocessed),
+            // Only `processed` is left of `METRICS`.
             _ => self.measured.values.read,
         }
     }

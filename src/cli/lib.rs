@@ -186,7 +186,7 @@ pub struct RunArgs {
     /// page shows. With --on, real runs always keep both, and the logs of the servers.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
     pub keep: Vec<Keep>,
-    /// Print every figure and every explanation, however long.
+    /// Print every metric and every explanation, however long.
     #[arg(long, short)]
     pub verbose: bool,
     /// Do not run the scenario again to find causes and remedies. Several scenarios never get these
@@ -247,7 +247,7 @@ pub struct CheckArgs {
     /// read it, and `skipped` if only a group missed it. It is `duplicated` in the log or
     /// `reprocessed` by a group, and `repeated` adds up both. A history in which nothing was
     /// processed fails.
-    #[arg(long, value_name = "FIGURE=N,…", value_delimiter = ',')]
+    #[arg(long, value_name = "METRIC=N,…", value_delimiter = ',')]
     expect: Vec<expect::Expectation>,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]

@@ -71,7 +71,7 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         args.choice.variants(&scenario)?.into_iter().filter_map(|index| single(&scenario, index));
     let failing = singles.filter_map(|single: Scenario| {
         let outcome = run_one(&single, 0, single.seed, RunOptions::default());
-        let report = JudgedRun::with_figures(&single, 0, &outcome);
+        let report = JudgedRun::with_metrics(&single, 0, &outcome);
         Some((report.conclusion.result_of_expectations(), shrink::failure_of(&report)?, single))
     });
     // A variant that fails an expectation is preferred to one that fails in another way.

@@ -56,7 +56,7 @@ mod strategy;
 pub use builder::{Acks, Builder, Commit, Consumer, Load, Producer, Topic};
 pub use cluster::{Cluster, Tolerate};
 pub use fault::{Fault, Target};
-pub use faultline_report::Figure;
+pub use faultline_report::Metric;
 pub use faultline_scenario::FaultKind;
 pub use history::{History, Received, Sent};
 pub use parts::{clusters, faults, loads};

@@ -4,7 +4,7 @@ use std::fmt;
 
 use faultline_fuzz::known;
 use faultline_judge::{Class, RunOutcome};
-use faultline_report::{Detail, Figure, JudgedRun, Look, Report, Verdict, files, human};
+use faultline_report::{Detail, JudgedRun, Look, Metric, Report, Verdict, files, human};
 use faultline_scenario::{METRICS, Variant};
 
 use crate::{Error, History, Scenario};
@@ -55,8 +55,8 @@ impl Run {
     pub fn lost(&self) -> u64 {
         assert!(self.report.conclusion.is_complete, "the run did not finish:\n{self}");
         let failover =
-            self.report.figures.failover.as_ref().filter(|failover| failover.at_ms.is_some());
-        failover.map_or(self.report.figures.counts.lost_or_unreadable, |failover| failover.missing)
+            self.report.metrics.failover.as_ref().filter(|failover| failover.at_ms.is_some());
+        failover.map_or(self.report.metrics.counts.lost_or_unreadable, |failover| failover.missing)
     }
 
     #[doc(hidden)]
@@ -65,17 +65,17 @@ impl Run {
         self.lost()
     }
 
-    /// A count or a time in simulated milliseconds, such as [`Figure::Lost`] or
-    /// [`Figure::WriteOutage`]. It is `None` if the run could not measure it, such as the latency
+    /// A count or a time in simulated milliseconds, such as [`Metric::Lost`] or
+    /// [`Metric::WriteOutage`]. It is `None` if the run could not measure it, such as the latency
     /// with acks=0.
-    pub fn figure(&self, figure: Figure) -> Option<u64> {
-        if self.variant.wrong_metric(figure.name()).is_some() {
+    pub fn metric(&self, metric: Metric) -> Option<u64> {
+        if self.variant.wrong_metric(metric.name()).is_some() {
             return None;
         }
-        self.report.figures.get(figure)
+        self.report.metrics.get(metric)
     }
 
-    /// The value of a metric by its name in `[expect]`, for the checks that have no [`Figure`],
+    /// The value of a metric by its name in `[expect]`, for the checks that have no [`Metric`],
     /// such as `aborted-read`.
     ///
     /// # Errors

@@ -77,7 +77,7 @@ pub fn schedules_for(
 /// one variant and expects nothing, so only a bug fails it.
 ///
 /// All of these parts shrink, down to one broker and one producer with Kafka's defaults. The result
-/// is [saved](saved()) as a file. Shrinking may remove all consumers, so a figure that is `None`
+/// is [saved](saved()) as a file. Shrinking may remove all consumers, so a metric that is `None`
 /// should not fail your property.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     saved(Scenarios(profile.of_fuzzer()).prop_map(drawn))

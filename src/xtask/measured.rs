@@ -1,4 +1,4 @@
-//! Writes measured figures into documents, between `<!-- measured: NAME -->` and `<!-- end -->`.
+//! Writes measured metrics into documents, between `<!-- measured: NAME -->` and `<!-- end -->`.
 
 use std::fs;
 use std::process::Command;
@@ -10,12 +10,12 @@ use crate::root;
 /// The commit whose code a measurement is about to run.
 ///
 /// # Errors
-/// If the code has uncommitted changes, because no commit would then give these figures.
+/// If the code has uncommitted changes, because no commit would then give these metrics.
 pub fn commit() -> anyhow::Result<String> {
     let changes = git(&["status", "--short", "Cargo.*", "src", "benches", "scenarios", ".ci"])?;
     ensure!(
         changes.is_empty(),
-        "commit these changes first, because a figure names its commit:\n{changes}"
+        "commit these changes first, because a metric names its commit:\n{changes}"
     );
 
     git(&["rev-parse", "--short=10", "HEAD"])

@@ -23,7 +23,7 @@ const TOLERANCE: Tolerance = Tolerance { counts: ([50, 100], 5), times: (25, 2_0
 const CASES: &str = "tests/suites/kafka/mirror";
 /// Receives the scenarios, so that `faultline run` can repeat each of them.
 const OUT: &str = "target/kafka-mirror";
-/// The cases that differ, each with its figure. `docs/reference/mirror-reference.md` says why.
+/// The cases that differ, each with its metric. `docs/reference/mirror-reference.md` says why.
 const KNOWN: [(&str, &str); 1] = [("long-intervals", "repeated")];
 
 /// Compare the simulated mirror with MirrorMaker 2. The suite kafka-mirror installs it first.
@@ -53,7 +53,7 @@ pub fn compare(args: &MirrorArgs) -> anyhow::Result<bool> {
     let mut has_passed = true;
     for case in &cases {
         let expected = match KNOWN.iter().find(|(name, _)| case["name"].as_str() == Some(*name)) {
-            Some((_, figure)) => Agreement::Differs { differences: vec![(*figure).to_owned()] },
+            Some((_, metric)) => Agreement::Differs { differences: vec![(*metric).to_owned()] },
             None => Agreement::Agrees,
         };
         let agreement = agreement_of(case.clone())?;
@@ -90,13 +90,13 @@ fn agreement_of(mut case: Case<'_>) -> anyhow::Result<Agreement> {
     let mut real = Vec::new();
     loop {
         real.push(seen(&original, real.len() + 1)?);
-        let figures = agreement::figures(&model, 0, &simulated, &real, TOLERANCE);
-        let Some(agreement) = Agreement::of(&figures) else { continue };
+        let metrics = agreement::metrics(&model, 0, &simulated, &real, TOLERANCE);
+        let Some(agreement) = Agreement::of(&metrics) else { continue };
 
         println!("{name} {agreement}\n  {:22}{:22}MirrorMaker", "", format!("{SEEDS} seeds"));
-        for figure in &figures {
-            let [range, real] = figure.cells();
-            println!("  {:22}{range:22}{real}", figure.name);
+        for metric in &metrics {
+            let [range, real] = metric.cells();
+            println!("  {:22}{range:22}{real}", metric.name);
         }
         return Ok(agreement);
     }

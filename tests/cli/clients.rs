@@ -153,7 +153,7 @@ fn librdkafka_fails_only_the_records_that_are_older_than_their_timeout() {
              config = {{ \"delivery.timeout.ms\" = 31000 }}\n\
              [[fault]]\nat = \"1500ms\"\ndo = \"crash\"\ntarget = \"broker(1)\"\nfor = \"35s\""
         ));
-        run.figures.counts.failed + run.figures.counts.unconfirmed
+        run.metrics.counts.failed + run.metrics.counts.unconfirmed
     };
     assert!(
         (1..20).contains(&failed("librdkafka")) && failed("java") > 25,

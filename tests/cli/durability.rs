@@ -297,7 +297,7 @@ fn each_setting_has_a_loss_that_kafka_allows_and_a_complete_search_below_it() {
         );
         let (report, _) = search.losses[0].run().expect("it is a scenario");
         assert_eq!(
-            (report.conclusion.verdict, report.figures.counts.lost_or_unreadable > 0),
+            (report.conclusion.verdict, report.metrics.counts.lost_or_unreadable > 0),
             (Verdict::AsExpected, true),
             "{:?}",
             report.conclusion.problems

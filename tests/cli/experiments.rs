@@ -53,10 +53,10 @@ fn check_printed_fix(text: &str) -> bool {
         return false;
     };
 
-    // The table below that line names the figure and the goal.
+    // The table below that line names the metric and the goal.
     let header = r"worst (\S+) +seeds (that pass|where it is short|with none|within \S+( m?s)?)";
     let header = Regex::new(header).unwrap().captures(&answer).expect(&answer);
-    let (figure, goal) = (&header[1], &header[2]);
+    let (metric, goal) = (&header[1], &header[2]);
 
     let has_options = change.starts_with("--set");
     let file = if has_options { "case.toml" } else { "before/fix.toml" };
@@ -64,7 +64,7 @@ fn check_printed_fix(text: &str) -> bool {
     if let Some(limit) = limit_of(goal) {
         let expectations = Regex::new(r"(?ms)^\[expect\].*?(^\[|\z)").unwrap();
         changed = expectations.replace(&changed, "$1").into_owned();
-        changed += &format!("\n[expect]\n'*' = {{ {figure} = {limit} }}");
+        changed += &format!("\n[expect]\n'*' = {{ {metric} = {limit} }}");
     }
     std::fs::write(folder.join("changed.toml"), changed).unwrap();
 
@@ -82,7 +82,7 @@ fn check_printed_fix(text: &str) -> bool {
         let is_met = match goal {
             "that pass" => run["verdict"] == "as-expected",
             "where it is short" => {
-                run["harms"].as_array().unwrap().iter().all(|it| it["kind"] != figure)
+                run["harms"].as_array().unwrap().iter().all(|it| it["kind"] != metric)
             }
             _ => run["expectations"][0]["passed"] == true,
         };

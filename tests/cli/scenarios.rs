@@ -160,7 +160,7 @@ fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
                         losses
                             .lock()
                             .expect("no panic")
-                            .push((report.label.clone(), report.figures.counts.lost));
+                            .push((report.label.clone(), report.metrics.counts.lost));
                     }
                 }
             });
@@ -183,7 +183,7 @@ fn the_showcase_itself_meets_its_expectations_under_many_seeds() {
     for seed in sample(4, 1..=200) {
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, seed, RunOptions::default());
-            let report = JudgedRun::with_figures(&scenario, variant, &outcome);
+            let report = JudgedRun::with_metrics(&scenario, variant, &outcome);
             assert_eq!(report.conclusion.verdict, Verdict::AsExpected, "{}", problems(&report));
         }
     }

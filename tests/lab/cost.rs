@@ -94,7 +94,7 @@ fn no_limit_is_met_by_a_time_that_had_not_ended_when_the_run_gave_up() {
             compare: faultline_scenario::Comparison::Lt,
             value: minutes * 60_000,
         }];
-        let run = faultline_report::JudgedRun::with_figures(&scenario, 0, &outcome);
+        let run = faultline_report::JudgedRun::with_metrics(&scenario, 0, &outcome);
         assert_ne!(run.conclusion.expectations[0].check, faultline_report::Check::Met, "{minutes}");
     }
 }

@@ -83,9 +83,9 @@ fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
             for seed in [scenario.seed + 1_001, scenario.seed + 1_002] {
                 let [before, after] = [(&scenario, variant), (&changed, 0)].map(|(file, index)| {
                     let outcome = run_one(file, index, seed, RunOptions::default());
-                    JudgedRun::with_figures(file, index, &outcome)
+                    JudgedRun::with_metrics(file, index, &outcome)
                 });
-                let [was, is] = [&before, &after].map(|run| run.figures.total(goal.harm).amount);
+                let [was, is] = [&before, &after].map(|run| run.metrics.total(goal.harm).amount);
                 if was == 0 {
                     continue;
                 }

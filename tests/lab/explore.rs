@@ -54,7 +54,7 @@ fn fewest(scenario: &Scenario, options: Options) -> Option<usize> {
         explored
             .losses
             .iter()
-            .all(|loss| loss.run().unwrap().0.figures.counts.lost_or_unreadable > 0)
+            .all(|loss| loss.run().unwrap().0.metrics.counts.lost_or_unreadable > 0)
     );
     explored.fewest_faults
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use faultline_experiment::{Budget, investigate};
-use faultline_report::{Detail, Figure, JudgedRun, Look, Mode, RemedyKind, human};
+use faultline_report::{Detail, JudgedRun, Look, Metric, Mode, RemedyKind, human};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{CommitStyle, Scenario, Variant, find_files, parse, with_overrides};
@@ -126,7 +126,7 @@ fn a_fix_holds_whichever_record_fails() {
     for record in (41..60).step_by(3) {
         let moved = read(&fix.scenario.replace("record = 50", &format!("record = {record}")));
         let outcome = run_one(&moved, 0, moved.seed, RunOptions::default());
-        let repeats = JudgedRun::with_figures(&moved, 0, &outcome).metric("reprocessed");
+        let repeats = JudgedRun::with_metrics(&moved, 0, &outcome).metric("reprocessed");
         assert_eq!(repeats, 0, "{} with record {record}", fix.tried.change);
     }
 }
@@ -230,7 +230,7 @@ fn a_question_about_rebalancing_is_not_answered_with_another_wait() {
         assert_eq!(report.first_story().and_then(|it| it.mode), Some(Mode::Rebalance), "{answer}");
 
         let goal = report.experiment.as_ref().unwrap().goal;
-        assert_eq!(goal.harm.figure(), Some(Figure::Rebalancing), "{answer}");
+        assert_eq!(goal.harm.metric(), Some(Metric::Rebalancing), "{answer}");
     }
 }
 
@@ -255,7 +255,7 @@ fn a_row_has_the_worst_value_of_its_seeds() {
     let (_, fixed) = with_overrides(&read(text), text, &fix.set.unwrap()).unwrap();
     let outages = Vec::from_iter((1..=10).map(|seed| {
         let outcome = run_one(&fixed, 0, seed, RunOptions::default());
-        JudgedRun::with_figures(&fixed, 0, &outcome).metric("write-outage")
+        JudgedRun::with_metrics(&fixed, 0, &outcome).metric("write-outage")
     }));
     assert_eq!(fix.tried.worst, outages.iter().copied().max());
     assert_ne!(fix.tried.worst, Some(outages[0]), "the first seed should not be the worst");

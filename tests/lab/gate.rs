@@ -6,7 +6,7 @@ use faultline_fuzz::campaign::{self, Campaign, Part, Tally, UserScenario};
 use faultline_fuzz::shrink::{self, Keep};
 use faultline_fuzz::{Profile, generate, known};
 use faultline_judge::{Class, Failure, RunOutcome};
-use faultline_report::{Figure, JudgedRun};
+use faultline_report::{JudgedRun, Metric};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{FaultKind, Scenario, Target, parse, render};
 use faultline_testkit::sample_size;
@@ -49,7 +49,7 @@ fn weaker_setups_fail_and_shrink_to_faults_that_fit_the_budget_as_written() {
         let shrunk = campaign.shrink(tally.found.first().expect(&text), &|_| ()).scenario;
         let outcome = run_one(&shrunk, 0, shrunk.seed, RunOptions::default());
         assert!(
-            JudgedRun::with_figures(&shrunk, 0, &outcome).figures.shown(Figure::Lost) > 0,
+            JudgedRun::with_metrics(&shrunk, 0, &outcome).metrics.shown(Metric::Lost) > 0,
             "{text}"
         );
 
@@ -124,7 +124,7 @@ fn failure(shipped: &str, accepted: &str, expected: &str) -> Option<Failure> {
     let tables =
         format!("[tolerate]\nknown-defects = ['{accepted}']\n[expect]\n'*' = {{ {expected} }}");
     let own = read(&format!("{body}{tables}"));
-    let run = JudgedRun::with_figures(&own, 0, &run_one(&own, 0, own.seed, RunOptions::default()));
+    let run = JudgedRun::with_metrics(&own, 0, &run_one(&own, 0, own.seed, RunOptions::default()));
     known::judge(&own, &run, Class::Bug).0
 }
 

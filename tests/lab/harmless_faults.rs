@@ -14,7 +14,7 @@ use faultline_judge::{Judge, Rule, Ruling, RunOutcome, Setting, examine};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_report::{Figure, JudgedRun};
+use faultline_report::{JudgedRun, Metric};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, parse_duration, render};
 use faultline_testkit::sample_size;
@@ -247,13 +247,13 @@ impl Planted {
         (text != self.text).then(|| self.scenario(&text))
     }
 
-    /// Whether a run has a kind of damage that it lacks without the defect, or a figure that the
+    /// Whether a run has a kind of damage that it lacks without the defect, or a metric that the
     /// scenario claims only for the defect.
     fn has_done_harm(&self, scenario: &Scenario, outcome: &RunOutcome) -> bool {
         let mut sound = scenario.clone();
         sound.variants[0].cluster.defects = Defects::NONE;
-        let with = JudgedRun::with_figures(scenario, 0, outcome);
-        let without = JudgedRun::with_figures(
+        let with = JudgedRun::with_metrics(scenario, 0, outcome);
+        let without = JudgedRun::with_metrics(
             &sound,
             0,
             &run_one(&sound, 0, sound.seed, RunOptions::default()),
@@ -270,10 +270,10 @@ impl Planted {
             .unwrap()
             .expect;
         let mut holds = claims.iter().filter_map(|claim| {
-            let figure = claim.metric.parse::<Figure>().ok()?;
+            let metric = claim.metric.parse::<Metric>().ok()?;
             Some(
                 [&with, &without]
-                    .map(|report| claim.compare.holds(report.figures.shown(figure), claim.value)),
+                    .map(|report| claim.compare.holds(report.metrics.shown(metric), claim.value)),
             )
         });
         original

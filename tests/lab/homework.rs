@@ -61,7 +61,7 @@ fn changed(text: &str, (from, to): (&str, &str)) -> String {
 
 fn passes_as_a_scenario(text: &str) -> bool {
     let scenario = faultline_scenario::parse("answer", "", text).expect("it is a scenario");
-    JudgedRun::with_figures(
+    JudgedRun::with_metrics(
         &scenario,
         0,
         &run_one(&scenario, 0, scenario.seed, RunOptions::default()),

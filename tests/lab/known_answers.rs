@@ -1,4 +1,4 @@
-//! Figures whose value follows from how the case was built. The second opinion shares the
+//! Metrics whose value follows from how the case was built. The second opinion shares the
 //! definitions of the timeline, so only such a case can show that a definition is wrong.
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use faultline_config::ClientProfile;
 use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
 use faultline_judge::check::Anomaly;
-use faultline_report::{Check, Figure, Harm, JudgedRun, Mode, Obstacle, Verdict, junit, result};
+use faultline_report::{Check, Harm, JudgedRun, Metric, Mode, Obstacle, Verdict, junit, result};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sample;
@@ -65,8 +65,8 @@ fn rejection(client: &str, request: &str, error: &str, seconds: u64) -> String {
 
 /// Asserts that a time is within `tolerance` seconds of `seconds`.
 #[track_caller]
-fn assert_near(report: &JudgedRun, figure: Figure, seconds: u64, tolerance: u64, case: &str) {
-    let ms = report.figures.get(figure).unwrap_or_else(|| panic!("no {figure:?} in\n{case}"));
+fn assert_near(report: &JudgedRun, metric: Metric, seconds: u64, tolerance: u64, case: &str) {
+    let ms = report.metrics.get(metric).unwrap_or_else(|| panic!("no {metric:?} in\n{case}"));
     let seed = report.seed;
     assert!(ms.abs_diff(seconds * 1_000) <= tolerance * 1_000, "{ms} ms, seed {seed}:\n{case}");
 }
@@ -84,7 +84,7 @@ fn a_write_outage_has_its_length_for_any_partitioner_client_and_load() {
             + &producer((seconds + 70) * rate, rate, keys.choose(&mut rng).unwrap())
             + &rejection("producer-1", "Produce", "TOPIC_AUTHORIZATION_FAILED", seconds);
         // The first send meets the outage up to an interval late, and the first success its end.
-        assert_near(&run(&case, seed), Figure::WriteOutage, seconds, 2, &case);
+        assert_near(&run(&case, seed), Metric::WriteOutage, seconds, 2, &case);
     }
 }
 
@@ -98,9 +98,9 @@ fn commits_that_fail_show_their_time_their_number_and_the_lag_that_they_leave() 
             + &rejection("consumer-1", "OffsetCommit", "REQUEST_TIMED_OUT", seconds);
         let report = run(&case, seed);
         // The consumer commits every five seconds.
-        assert_near(&report, Figure::CommitOutage, seconds, 6, &case);
-        assert!(report.figures.shown(Figure::FailedCommits) >= seconds / 5 - 1, "{case}");
-        let lag = report.figures.shown(Figure::CommittedLag);
+        assert_near(&report, Metric::CommitOutage, seconds, 6, &case);
+        assert!(report.metrics.shown(Metric::FailedCommits) >= seconds / 5 - 1, "{case}");
+        let lag = report.metrics.shown(Metric::CommittedLag);
         assert!((seconds * rate..=(seconds + 11) * rate).contains(&lag), "{lag}:\n{case}");
         assert_eq!(report.harms[0].kind, Harm::CommitOutage, "{case}");
         assert_eq!(report.first_story().map(|story| &story.root[..]), Some(&[1][..]), "{case}");
@@ -116,7 +116,7 @@ fn a_synchronous_commit_that_is_retried_is_an_outage_too() {
             + &producer(seconds + 30, 1, "")
             + &member("commit = 'after'", "")
             + &rejection("consumer-1", "OffsetCommit", "REQUEST_TIMED_OUT", seconds);
-        assert_near(&run(&case, seed), Figure::CommitOutage, seconds, 3, &case);
+        assert_near(&run(&case, seed), Metric::CommitOutage, seconds, 3, &case);
     }
 }
 
@@ -137,7 +137,7 @@ fn automatic_commits_that_hang_are_an_outage_too() {
                 + &member("", "")
                 + &format!("[[fault]]\nat = '10s'\nfor = '{seconds}s'\n")
                 + &fault.replace("{}", &seconds.to_string());
-            let ms = run(&case, seed).figures.shown(Figure::CommitOutage);
+            let ms = run(&case, seed).metrics.shown(Metric::CommitOutage);
             assert!(
                 (seconds - 6..=seconds + later).contains(&(ms / 1_000)),
                 "{ms} ms, seed {seed}:\n{case}"
@@ -159,7 +159,7 @@ fn one_of_two_producers_has_its_outage_while_the_other_writes() {
                 ["TOPIC_AUTHORIZATION_FAILED", "NOT_ENOUGH_REPLICAS"].choose(&mut rng).unwrap(),
                 seconds,
             );
-        assert_near(&run(&case, seed), Figure::WriteOutage, seconds, 2, &case);
+        assert_near(&run(&case, seed), Metric::WriteOutage, seconds, 2, &case);
     }
 }
 
@@ -171,7 +171,7 @@ fn producers_that_are_rejected_in_turn_have_one_outage_each() {
         + &producer(120, 2, "").repeat(2)
         + &reject("producer-1")
         + &reject("producer-2").replace("at = '10s'", "at = '30s'");
-    assert_near(&run(&case, 1), Figure::WriteOutage, 20, 3, &case);
+    assert_near(&run(&case, 1), Metric::WriteOutage, 20, 3, &case);
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn a_coordinator_that_moves_much_later_does_not_prolong_a_failed_commit() {
         + &member("commit = 'after'", "")
         + &rejection("consumer-1", "OffsetCommit", "UNKNOWN_SERVER_ERROR", 5)
         + "[[fault]]\nat = '150s'\ndo = 'crash'\ntarget = 'brokers'\nfor = '5s'\n";
-    assert!(run(&case, 1).figures.shown(Figure::CommitOutage) < 10_000, "{case}");
+    assert!(run(&case, 1).metrics.shown(Metric::CommitOutage) < 10_000, "{case}");
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn one_rejected_producer_does_not_end_the_service_of_a_source() {
         + &member("", "")
         + &rejection("producer-1", "Produce", "TOPIC_AUTHORIZATION_FAILED", 65)
         + "[[fault]]\nat = '70s'\ndo = 'failover'\n";
-    assert_near(&run(&case, 1), Figure::Rto, 3, 3, &case);
+    assert_near(&run(&case, 1), Metric::Rto, 3, 3, &case);
 }
 
 #[test]
@@ -207,11 +207,11 @@ fn a_dead_member_leaves_its_partitions_unowned_for_its_session() {
             + &member("end = 'crash'\nend-at = '10s'", &session)
             + &member("start = '11s'", "");
         let report = run(&case, seed);
-        for figure in [Figure::Stalled, Figure::Late] {
-            assert_near(&report, figure, seconds, 2, &case);
+        for metric in [Metric::Stalled, Metric::Late] {
+            assert_near(&report, metric, seconds, 2, &case);
         }
-        assert_eq!(report.figures.get(Figure::Rebalances), Some(1), "{case}");
-        assert_near(&report, Figure::Unowned, seconds, 2, &case);
+        assert_eq!(report.metrics.get(Metric::Rebalances), Some(1), "{case}");
+        assert_near(&report, Metric::Unowned, seconds, 2, &case);
     }
 }
 
@@ -227,9 +227,9 @@ fn each_record_that_is_retried_later_is_out_of_order() {
                  record = {record}\nfor = '10s'\n"
             );
         let report = run(&case, seed);
-        let figures = [Figure::OutOfOrder, Figure::Reordered, Figure::Overtaken]
-            .map(|it| report.figures.shown(it));
-        assert_eq!(figures, if has_keys { [1, 1, 0] } else { [0, 0, 1] }, "{case}");
+        let metrics = [Metric::OutOfOrder, Metric::Reordered, Metric::Overtaken]
+            .map(|it| report.metrics.shown(it));
+        assert_eq!(metrics, if has_keys { [1, 1, 0] } else { [0, 0, 1] }, "{case}");
     }
 }
 
@@ -241,7 +241,7 @@ fn a_window_is_broken_where_its_member_skips_a_record() {
         let report =
             run(&(topic(1) + &producer(size * windows, 10, "format = 'json'") + &member), seed);
         assert_eq!(
-            [Figure::Windows, Figure::BrokenWindows].map(|it| report.figures.shown(it)),
+            [Metric::Windows, Metric::BrokenWindows].map(|it| report.metrics.shown(it)),
             [windows, 0]
         );
         let skip = format!("on-error = 'skip'\nwindow = {size}");
@@ -252,7 +252,7 @@ fn a_window_is_broken_where_its_member_skips_a_record() {
             + &producer(size * windows + 1, 10, "format = 'json'")
             + &self::member(&skip, "")
             + poison;
-        assert_eq!(run(&case, seed).figures.shown(Figure::BrokenWindows), 1, "{case}");
+        assert_eq!(run(&case, seed).metrics.shown(Metric::BrokenWindows), 1, "{case}");
     }
 }
 
@@ -269,7 +269,7 @@ fn an_abandoned_transaction_delays_reads_until_it_times_out() {
             + &producer(seconds + 20, 1, "")
             + &member("", ", 'isolation.level' = 'read_committed'");
         // The coordinator looks for such transactions every ten seconds.
-        assert_near(&run(&case, seed), Figure::ReadDelay, seconds + 4, 6, &case);
+        assert_near(&run(&case, seed), Metric::ReadDelay, seconds + 4, 6, &case);
     }
 }
 
@@ -284,7 +284,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
                 + &topic(1)
                 + &producer(records, 20, "")
                 + &member("", &format!(", 'client.rack' = '{rack}'"));
-            run(&case, seed).figures.shown(Figure::ReadFromFollowers)
+            run(&case, seed).metrics.shown(Metric::ReadFromFollowers)
         });
         assert_eq!(Vec::from_iter(itertools::sorted(counts)), [0, records, records]);
     }
@@ -301,7 +301,7 @@ fn compaction_leaves_the_last_record_of_each_key() {
                  'min.cleanable.dirty.ratio' = 0.01 }\n"
             + &producer(records, 20, &format!("keys = {keys}"))
             + &producer(1, 1, "keys = 1\nkey-prefix = 'last'\nstart = '50s'");
-        let counts = run(&case, seed).figures.counts;
+        let counts = run(&case, seed).metrics.counts;
         assert_eq!(
             (counts.compacted, counts.read, counts.lost),
             (records - keys, keys + 1, 0),
@@ -337,7 +337,7 @@ fn a_server_counts_the_same_losses_as_a_run() {
         }
         assert_eq!(
             traffic.lost,
-            JudgedRun::of(&scenario, 0, &outcome).figures.counts.lost,
+            JudgedRun::of(&scenario, 0, &outcome).metrics.counts.lost,
             "seed {seed}:\n{case}"
         );
     }
@@ -348,7 +348,7 @@ fn two_write_outages_do_not_include_the_time_between_them() {
     let first = rejection("producer-1", "Produce", "TOPIC_AUTHORIZATION_FAILED", 2);
     let case = topic(20) + &producer(600, 10, "") + &first + &first.replace("'10s'", "'40s'");
     for (seed, _) in cases(2, 60) {
-        assert_near(&run(&case, seed), Figure::WriteOutage, 3, 2, &case);
+        assert_near(&run(&case, seed), Metric::WriteOutage, 3, 2, &case);
     }
 }
 
@@ -366,7 +366,7 @@ fn the_rto_lasts_until_the_target_serves_every_partition() {
                  for = '{}s'\n[[fault]]\nat = '90s'\ndo = 'failover'\n",
                 seconds + 15
             );
-        assert_near(&run(&case, seed), Figure::Rto, seconds, 4, &case);
+        assert_near(&run(&case, seed), Metric::Rto, seconds, 4, &case);
     }
 }
 
@@ -379,7 +379,7 @@ fn the_marker_of_the_last_transaction_stays_as_lag() {
             + &topic(1)
             + &producer(30, 10, keys)
             + &member(after, committed);
-        assert_eq!(run(&case, 1).figures.get(Figure::FinalLag), Some(lag), "{case}");
+        assert_eq!(run(&case, 1).metrics.get(Metric::FinalLag), Some(lag), "{case}");
     }
 }
 
@@ -420,7 +420,7 @@ fn a_rebalance_lasts_as_long_as_a_member_holds_it_up() {
             + &member(&busy, "")
             + &member("start = '10s'", "");
         // The work begins at once, and the second member waits for the rest of it.
-        assert_near(&run(&case, seed), Figure::Rebalancing, seconds, 4, &case);
+        assert_near(&run(&case, seed), Metric::Rebalancing, seconds, 4, &case);
     }
 }
 
@@ -441,7 +441,7 @@ fn the_rto_is_the_outage_and_the_cutover_for_a_quick_a_slow_and_an_idle_group() 
                     40 + seconds
                 );
             // A new group waits for `group.initial.rebalance.delay.ms`.
-            assert_near(&run(&case, seed), Figure::Rto, seconds + 3, 1, &case);
+            assert_near(&run(&case, seed), Metric::Rto, seconds + 3, 1, &case);
         }
     }
 }
@@ -461,8 +461,8 @@ fn a_longer_duration_never_lowers_a_loss() {
             )
             + ["", retention].choose(&mut rng).unwrap();
         let [short, long] = [30, 200].map(|end| run(&format!("duration = '{end}s'\n{case}"), seed));
-        let counts = long.figures.counts;
-        assert!(short.figures.counts.lost <= counts.lost, "seed {seed}, {counts:?}:\n{case}");
+        let counts = long.metrics.counts;
+        assert!(short.metrics.counts.lost <= counts.lost, "seed {seed}, {counts:?}:\n{case}");
         // Each record has one fate, and the story of a loss is not about a deleted record.
         let known = counts.read + counts.lost + counts.deleted + counts.failed_or_unconfirmed();
         assert_eq!(known, counts.sent, "seed {seed}, {counts:?}:\n{case}");
@@ -482,7 +482,7 @@ fn a_record_is_lost_whether_or_not_its_producer_waited() {
         (report.conclusion.verdict, report.harms[0].kind),
         (Verdict::Unexpected, Harm::Lost)
     );
-    assert_eq!(report.conclusion.expectations[0].actual, 100 - report.figures.counts.read);
+    assert_eq!(report.conclusion.expectations[0].actual, 100 - report.metrics.counts.read);
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn deleted_records_are_not_lost_and_a_note_says_so() {
         + "[[fault]]\nat = '5s'\ndo = 'delete-records'\ntarget = 't'\n";
     let report = run(&format!("{case}[expect]\n'*' = {{ lost = 0 }}"), 1);
     assert_eq!(
-        (report.conclusion.verdict, report.figures.counts.deleted),
+        (report.conclusion.verdict, report.metrics.counts.deleted),
         (Verdict::AsExpected, 10)
     );
     assert!(report.conclusion.note.unwrap().contains("10 records"));
@@ -542,8 +542,8 @@ fn records_that_cannot_be_read_leave_a_loss_unchecked() {
         &format!("{text}[expect]\n'*' = {{ lost = 0, duplicated = 0, unreadable = '> 0' }}"),
         1,
     );
-    let (unreadable, lost) = (report.figures.counts.unreadable, report.figures.counts.lost);
-    assert!(unreadable > 0 && lost == 0, "{:?}", report.figures.counts);
+    let (unreadable, lost) = (report.metrics.counts.unreadable, report.metrics.counts.lost);
+    assert!(unreadable > 0 && lost == 0, "{:?}", report.metrics.counts);
     for expectation in &report.conclusion.expectations[..2] {
         assert_eq!(expectation.check, Check::Unchecked(Obstacle::Unreadable(unreadable)));
     }
@@ -564,7 +564,7 @@ fn a_duplicate_does_not_count_as_reprocessed_after_a_failover() {
                  [[fault]]\nat = '20s'\ndo = 'failover'\n",
                 rng.random_range(5..9)
             );
-        let failover = run(&case, seed).figures.failover.unwrap();
+        let failover = run(&case, seed).metrics.failover.unwrap();
         assert!(failover.held_again > 0 && failover.reprocessed == Some(0), "{failover:?}");
     }
 }
@@ -576,7 +576,7 @@ fn records_above_a_high_watermark_that_is_stuck_are_unreadable() {
         + &producer(50, 10, "").replace("'all'", "'1'")
         + "[[fault]]\nwhen = 'acked(t) >= 20'\ndo = 'isolate'\ntarget = 'broker(3)'\n\
            [[fault]]\nat = '12s'\ndo = 'unregister-broker'\ntarget = 'broker(3)'\n";
-    let counts = Vec::from_iter((1..=20).map(|seed| run(&case, seed).figures.counts));
+    let counts = Vec::from_iter((1..=20).map(|seed| run(&case, seed).metrics.counts));
     assert!(counts.iter().all(|it| it.lost == 0 && it.read + it.unreadable == 50), "{counts:?}");
     assert!(counts.iter().any(|it| it.unreadable == 30));
 }
@@ -717,10 +717,10 @@ fn a_stall_that_fails_an_expectation_leads_the_answer_however_short_it_is() {
     }
 }
 
-/// No broker fails, and a member runs at the end. So no record has a reason to be in no figure.
+/// No broker fails, and a member runs at the end. So no record has a reason to be in no metric.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn each_acknowledged_record_is_in_one_figure_of_its_group() {
+fn each_acknowledged_record_is_in_one_metric_of_its_group() {
     const LETTERS: &str = ", 'errors.deadletterqueue.topic.name' = 'dlq.g'";
     for (seed, mut rng) in cases(24, 600) {
         let mut one_of = |all: &[&'static str]| *all.choose(&mut rng).unwrap();
@@ -762,9 +762,9 @@ fn each_acknowledged_record_is_in_one_figure_of_its_group() {
             }
         }
         let report = run(&case, seed);
-        let figures = ["processed", "dead-lettered", "exhausted", "skipped", "unprocessed"]
+        let metrics = ["processed", "dead-lettered", "exhausted", "skipped", "unprocessed"]
             .map(|it| report.measured(it).unwrap_or(0));
-        let (sum, acked) = (figures.iter().sum::<u64>(), report.metric("acked"));
+        let (sum, acked) = (metrics.iter().sum::<u64>(), report.metric("acked"));
         // A processed record gets a dead letter too if its last acknowledgement does not arrive.
         let (mut processed, mut letters) = (BTreeSet::new(), BTreeSet::new());
         for event in run_one(&read(&case), 0, seed, RunOptions::default()).all_events().iter() {
@@ -779,7 +779,7 @@ fn each_acknowledged_record_is_in_one_figure_of_its_group() {
             };
         }
         let twice = processed.intersection(&letters).count() as u64;
-        assert!((acked..=acked + twice).contains(&sum), "{figures:?}, seed {seed}:\n{case}");
+        assert!((acked..=acked + twice).contains(&sum), "{metrics:?}, seed {seed}:\n{case}");
     }
 }
 

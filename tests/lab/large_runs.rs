@@ -120,7 +120,7 @@ fn the_report_on_deleted_records_costs_no_more_than_a_few_runs() {
         let began = std::time::Instant::now();
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
         let run = began.elapsed();
-        assert!(JudgedRun::of(&scenario, 0, &outcome).figures.counts.deleted > 30_000);
+        assert!(JudgedRun::of(&scenario, 0, &outcome).metrics.counts.deleted > 30_000);
         began.elapsed().div_duration_f64(run)
     };
     let least = (0..3).map(ratio).fold(f64::INFINITY, f64::min);

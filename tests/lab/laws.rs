@@ -9,7 +9,7 @@ use std::time::Duration;
 use faultline_fuzz::generate::service::{Service, Settings, services};
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{Limit, Observation};
-use faultline_report::{Figure, JudgedRun, Language, Verdict};
+use faultline_report::{JudgedRun, Language, Metric, Verdict};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Target, topology, with_overrides};
@@ -70,7 +70,7 @@ fn outcome_of(scenario: &Scenario) -> RunOutcome {
 
 fn judged(service: &Service) -> JudgedRun {
     let scenario = service.scenario();
-    JudgedRun::with_figures(&scenario, 0, &outcome_of(&scenario))
+    JudgedRun::with_metrics(&scenario, 0, &outcome_of(&scenario))
 }
 
 /// Kafka's own defects break no law.
@@ -109,7 +109,7 @@ fn with_any_settings_the_result_is_never_a_bug() {
     check(&[Settings::Any], 24, |service| {
         let run = judged(&service);
         let has_bug = run.checks.findings.iter().any(|finding| finding.ruling.is_bug())
-            || run.figures.loss.as_ref().is_some_and(|ruling| ruling.is_bug());
+            || run.metrics.loss.as_ref().is_some_and(|ruling| ruling.is_bug());
         if has_bug || run.conclusion.verdict > Verdict::Unexpected {
             return Finding::Broken(service, problems_of(&run));
         }
@@ -142,7 +142,7 @@ fn a_fault_of_a_rack_harms_as_the_same_fault_on_each_of_its_machines() {
             return Finding::NotApplicable;
         }
 
-        let [of_rack, of_machines] = [&service, &twin].map(|it| judged(it).figures.values);
+        let [of_rack, of_machines] = [&service, &twin].map(|it| judged(it).metrics.values);
         let differs = |key: &&_| of_rack.get(*key) != of_machines.get(*key);
         let Some(key) = of_rack.keys().chain(of_machines.keys()).find(differs) else {
             return Finding::Holds;
@@ -188,8 +188,8 @@ fn set_reaches_every_client_that_takes_the_key() {
 /// The producers must also be done before the first `duration`, which stops those that are late.
 #[test]
 fn a_later_duration_changes_no_count_that_was_checked() {
-    use Figure::{Duplicated, Lost, Processed, Reprocessed, Skipped, Unprocessed};
-    const COUNTS: [Figure; 6] = [Lost, Duplicated, Skipped, Reprocessed, Unprocessed, Processed];
+    use Metric::{Duplicated, Lost, Processed, Reprocessed, Skipped, Unprocessed};
+    const COUNTS: [Metric; 6] = [Lost, Duplicated, Skipped, Reprocessed, Unprocessed, Processed];
 
     check(BOTH, 12, |mut service| {
         // An upper limit is checked only if the count is final.
@@ -199,7 +199,7 @@ fn a_later_duration_changes_no_count_that_was_checked() {
 
         let scenario = service.scenario();
         let outcome = outcome_of(&scenario);
-        let short = JudgedRun::with_figures(&scenario, 0, &outcome);
+        let short = JudgedRun::with_metrics(&scenario, 0, &outcome);
 
         let end_ms = service.duration.as_millis() as u64;
         let have_faults_ended =

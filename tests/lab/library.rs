@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use faultline_sim::{
-    Acks, Builder, Commit, Consumer, Fault, Figure, Producer, Scenario, Target, Topic,
+    Acks, Builder, Commit, Consumer, Fault, Metric, Producer, Scenario, Target, Topic,
 };
 
 #[path = "../../examples/schedules.rs"]
@@ -92,7 +92,7 @@ fn a_typed_consumer_skips_or_repeats_by_the_moment_of_its_commit() {
             .consumer(consumer.clone().crashes_at(8 * second))
             .consumer(consumer);
         let run = scenario.build().unwrap().run();
-        [Figure::Skipped, Figure::Reprocessed].map(|figure| run.figure(figure).unwrap() > 0)
+        [Metric::Skipped, Metric::Reprocessed].map(|metric| run.metric(metric).unwrap() > 0)
     };
     for partitions in [1, 4] {
         let harms = [Commit::Before, Commit::After, Commit::Auto].map(|it| harm(it, partitions));

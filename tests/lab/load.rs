@@ -1,8 +1,8 @@
-//! The figure `throughput`, and the load that each setting of `faultline durability` bears.
+//! The metric `throughput`, and the load that each setting of `faultline durability` bears.
 
 use faultline_durability::{Cluster, LoadPoint, Plan};
 use faultline_fuzz::second_opinion;
-use faultline_report::{Figure, JudgedRun};
+use faultline_report::{JudgedRun, Metric};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::IN_TURN;
 use faultline_scenario::{Source, parse};
@@ -24,7 +24,7 @@ fn throughput(text: &str) -> Option<u64> {
     let outcome = run_one(&scenario, 0, 1, RunOptions::default());
     let run = JudgedRun::of(&scenario, 0, &outcome);
     assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &run), None);
-    run.figures.get(Figure::Throughput)
+    run.metrics.get(Metric::Throughput)
 }
 
 fn curves(rate: u64) -> Vec<LoadPoint> {

@@ -3,7 +3,7 @@
 use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
 use faultline_judge::RunOutcome;
-use faultline_report::{Figure, JudgedRun, Language, answer};
+use faultline_report::{JudgedRun, Language, Metric, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, render};
 use faultline_testkit::sample;
@@ -55,8 +55,8 @@ fn checked(text: &str, seed: u64) -> (RunOutcome, JudgedRun) {
     (outcome, run)
 }
 
-fn figure(run: &JudgedRun, figure: Figure) -> u64 {
-    run.figures.get(figure).unwrap()
+fn metric(run: &JudgedRun, metric: Metric) -> u64 {
+    run.metrics.get(metric).unwrap()
 }
 
 #[test]
@@ -85,8 +85,8 @@ fn a_library_that_prefers_range_accepts_a_member_with_round_robin() {
         );
         let (_, run) = checked(&two_topics("", &members), 1);
 
-        assert_eq!(run.figures.shown(Figure::FatalError), 0, "{client}");
-        assert!(run.figures.consumers.unjoined_members.is_empty(), "{client}");
+        assert_eq!(run.metrics.shown(Metric::FatalError), 0, "{client}");
+        assert!(run.metrics.consumers.unjoined_members.is_empty(), "{client}");
     }
 }
 
@@ -105,7 +105,7 @@ fn a_member_waits_for_a_leader_only_in_the_topic_that_has_none() {
     }
     leaderless.dedup();
     assert_eq!(leaderless, ["b-0"]);
-    assert_eq!(figure(&run, Figure::Processed), 200);
+    assert_eq!(metric(&run, Metric::Processed), 200);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_client_that_is_not_simulated_is_rejected() {
 
 #[test]
 fn a_fault_crashes_a_member_as_the_key_end_does() {
-    let cases = [("before", Figure::Skipped), ("automatic", Figure::Reprocessed)];
+    let cases = [("before", Metric::Skipped), ("automatic", Metric::Reprocessed)];
     for (commit, harm) in cases {
         let member = two_topics("", &format!("{BOTH}\nprocessing = '200ms'\ncommit = '{commit}'"));
         let by_key = format!("{member}end = 'crash'\nend-at = '12s'\nback-after = '3s'");
@@ -146,8 +146,8 @@ fn a_fault_crashes_a_member_as_the_key_end_does() {
         let (_, by_key) = checked(&by_key, 1);
         let (_, by_fault) = checked(&by_fault, 1);
 
-        assert!(figure(&by_fault, harm) > 0, "{commit}");
-        assert_eq!(figure(&by_fault, harm), figure(&by_key, harm), "{commit}");
+        assert!(metric(&by_fault, harm) > 0, "{commit}");
+        assert_eq!(metric(&by_fault, harm), metric(&by_key, harm), "{commit}");
         assert!(by_fault.stories.iter().any(|story| story.root == [1]), "{commit}");
     }
 }
@@ -159,8 +159,8 @@ fn a_crashed_producer_loses_its_buffer_and_returns_only_after_for() {
     for (times, processed) in [("at = '500ms'", 100), ("at = '500ms'\nfor = '5s'", 197)] {
         let (_, run) = checked(&(text.clone() + &fault("crash", "client(producer-1)", times)), 1);
 
-        assert_eq!(run.figures.counts.sent, processed + 3, "{times}");
-        assert_eq!(figure(&run, Figure::Processed), processed, "{times}");
+        assert_eq!(run.metrics.counts.sent, processed + 3, "{times}");
+        assert_eq!(metric(&run, Metric::Processed), processed, "{times}");
     }
 }
 
@@ -173,7 +173,7 @@ fn a_crash_without_an_end_is_final_for_a_client_that_is_down() {
             + &fault("crash", client, "at = '2s'");
         let (_, run) = checked(&text, 1);
 
-        assert_eq!(figure(&run, Figure::Processed), processed, "{client}");
+        assert_eq!(metric(&run, Metric::Processed), processed, "{client}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Two clusters: the figures of a failover, the rules of a mirror, and what a scenario cannot have.
+//! Two clusters: the metrics of a failover, the rules of a mirror, and what a scenario cannot have.
 
 use faultline_fuzz::campaign::try_seed;
 use faultline_fuzz::{Profile, generate, second_opinion};
@@ -39,7 +39,7 @@ fn checked(scenario: &Scenario, variant: usize) -> JudgedRun {
 fn what_the_fuzzer_has_found_stays_fixed() {
     for file in find_files(&["tests/fixtures/mirror".into()]).expect("fixtures exist") {
         let report = checked(&load(&file).expect("fixtures are valid"), 0);
-        // A file whose case is no figure names a mark, and belongs in `no-bugs`.
+        // A file whose case is no metric names a mark, and belongs in `no-bugs`.
         assert!(!report.conclusion.expectations.is_empty(), "{} expects nothing", file.display());
         assert!(
             report.conclusion.expectations.iter().all(|it| it.check == Check::Met),
@@ -165,7 +165,7 @@ fn a_run_ends_whatever_the_mirror_is_doing_when_its_source_halts_for_good() {
 }
 
 #[test]
-fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_reason() {
+fn a_target_that_cannot_be_read_gives_no_metrics_and_is_a_bug_only_without_a_reason() {
     let scenario =
         load("tests/fixtures/no-bugs/target-loses-transaction.toml".as_ref()).expect("it is valid");
     let mut outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
@@ -182,11 +182,11 @@ fn a_target_that_cannot_be_read_gives_no_figures_and_is_a_bug_only_without_a_rea
 }
 
 #[test]
-fn the_second_opinion_notices_each_figure_that_is_wrong() {
+fn the_second_opinion_notices_each_metric_that_is_wrong() {
     let scenario = read(BACKLOG);
     let outcome = run_one(&scenario, 1, 1, RunOptions::default());
-    type Figure = fn(&mut Failover) -> &mut u64;
-    let figures: [(&str, Figure); 17] = [
+    type Metric = fn(&mut Failover) -> &mut u64;
+    let metrics: [(&str, Metric); 17] = [
         ("failover-at", |it| it.at_ms.get_or_insert(0)),
         ("mirror-written", |it| &mut it.written),
         ("mirror-written", |it| it.written_to_source.get_or_insert(0)),
@@ -205,14 +205,14 @@ fn the_second_opinion_notices_each_figure_that_is_wrong() {
         ("failover-groups", |it| &mut it.groups[0].unprocessed),
         ("rto", |it| it.groups[0].rto_ms.get_or_insert(0)),
     ];
-    let truth = JudgedRun::with_figures(&scenario, 1, &outcome);
+    let truth = JudgedRun::with_metrics(&scenario, 1, &outcome);
     let wrong = |report| {
         second_opinion::check(&scenario.variants[1], &outcome, &report).map(|it| it.signature.site)
     };
     assert_eq!(wrong(truth.clone()), None);
-    for (name, figure) in figures {
+    for (name, metric) in metrics {
         let mut report = truth.clone();
-        *figure(report.figures.failover.as_mut().unwrap()) += 1;
+        *metric(report.metrics.failover.as_mut().unwrap()) += 1;
         assert_eq!(wrong(report).as_deref(), Some(name));
     }
 }
@@ -260,7 +260,7 @@ fn a_group_skips_its_backlog_unless_its_offsets_reach_back_far_enough() {
         let scenario =
             read(&BACKLOG.replace("\"failover\"", &format!("'failover'\n{keys}\n{cut}")));
         let report = checked(&scenario, variant);
-        let it = report.figures.failover.as_ref().expect("the run is complete");
+        let it = report.metrics.failover.as_ref().expect("the run is complete");
         assert_eq!((it.skipped > Some(0), it.repeated > Some(0)), (skips, !skips), "{keys}");
         // The producer sends 50 records in the second after the cut.
         assert!((50..60).contains(&it.missing) && (1_000..1_200).contains(&it.rpo_ms), "{it:?}");
@@ -419,7 +419,7 @@ fn a_large_record_is_copied_only_with_a_larger_request_size() {
     );
     for (variant, missing) in [(0, 3), (1, 0)] {
         assert_eq!(
-            checked(&scenario, variant).figures.failover.expect("it has a mirror").missing,
+            checked(&scenario, variant).metrics.failover.expect("it has a mirror").missing,
             missing
         );
     }
@@ -463,7 +463,7 @@ fn a_loss_at_a_failover_is_a_part_of_the_records_written_to_the_source() {
         let text = head.replace("records = 700", &format!("records = {records}")) + cut;
         let report = checked(&read(&text), 1);
         let Failover { missing, written, written_to_source, .. } =
-            report.figures.failover.clone().unwrap();
+            report.metrics.failover.clone().unwrap();
         let of_source = written_to_source.expect("the target loses nothing");
         assert!((745..=751).contains(&of_source) && (records < 1000 || written > of_source));
         let harm = answer(&report, Language::English).harm.expect("records are lost");
@@ -540,7 +540,7 @@ fn a_key_of_strimzis_resource_counts_only_in_its_own_connector() {
             mirror.target_variant(variant, &mirror.config()).topics[0].replication_factor,
             1
         );
-        assert_eq!(checked(&scenario, 0).figures.failover.expect("it has a mirror").missing, 0);
+        assert_eq!(checked(&scenario, 0).metrics.failover.expect("it has a mirror").missing, 0);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
-use faultline_report::{Causes, Factor, Figure, JudgedRun, answer};
+use faultline_report::{Causes, Factor, JudgedRun, Metric, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sample;
@@ -76,7 +76,7 @@ fn a_group_with_members_cannot_be_reset() {
             .unwrap()
             .starts_with("UNKNOWN_MEMBER_ID: offsets can only be reset")
     );
-    assert_eq!(report.figures.shown(Figure::Repeated), 0);
+    assert_eq!(report.metrics.shown(Metric::Repeated), 0);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn the_second_opinion_notices_a_wrong_cause() {
     };
     let scenario = scenario(&format!("{RESET}{}{}", crash(1), crash(3)));
     let truth = run_one(&scenario, 0, 1, RunOptions::default());
-    let report = JudgedRun::with_figures(&scenario, 0, &truth);
+    let report = JudgedRun::with_metrics(&scenario, 0, &truth);
     let last = |is_it: fn(&TraceKind) -> bool| {
         truth.trace.iter().rposition(|event| is_it(&event.what)).unwrap()
     };

@@ -306,7 +306,7 @@ fn the_result_names_a_group_that_missed_deleted_records_and_members_without_a_pa
     );
     let idle = |clients: &str| {
         with_group("partitions = 2", "acks = 'all'", clients, "")
-            .figures
+            .metrics
             .consumers
             .idle_members
             .len()
@@ -373,9 +373,9 @@ config = {{ "cleanup.policy" = "compact", "segment.ms" = 1000, "delete.retention
     };
     let (scenario, outcome, report) = run(&file("acks = 'all'"));
     assert!(
-        report.figures.counts.compacted > 0 && report.metric("skipped") == 0,
+        report.metrics.counts.compacted > 0 && report.metric("skipped") == 0,
         "{:?}",
-        report.figures.counts
+        report.metrics.counts
     );
     assert_eq!(
         JudgedRun::on_kafka(&scenario, 0, &outcome, "Kafka".to_owned()).metric("skipped"),

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use faultline_experiment::{Budget, investigate};
 use faultline_explain::{Wanted, explain};
 use faultline_report::{
-    Check, Detail, Figure, Harm, JudgedRun, Language, Look, Mode, Obstacle, Report, Verdict,
+    Check, Detail, Harm, JudgedRun, Language, Look, Metric, Mode, Obstacle, Report, Verdict,
     answer, ask_for_difference, headline, human, stories,
 };
 use faultline_runner::pool::{cores, for_each, lock};
@@ -52,9 +52,9 @@ fn without_expectations(text: &str) -> &str {
 }
 
 #[track_caller]
-fn assert_answer(run: &JudgedRun, figure: &str, mode: &str) {
+fn assert_answer(run: &JudgedRun, metric: &str, mode: &str) {
     let answer = answer(run, Language::English);
-    assert_eq!((answer.figure, answer.mode.as_deref()), (Some(figure), Some(mode)));
+    assert_eq!((answer.metric, answer.mode.as_deref()), (Some(metric), Some(mode)));
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_member_that_keeps_dying_leads_the_answer_with_its_error() {
     assert_answer(&run(without_expectations(ASSIGNOR), 0), "fatal-error", "member-rejected");
 
     // It restarts once a second from 30 s on, and the run waits in vain for it to join.
-    let deaths = asked.figures.shown(Figure::FatalError);
+    let deaths = asked.metrics.shown(Metric::FatalError);
     assert!((420..440).contains(&deaths), "{deaths}");
 
     let report: Value = serde_json::from_str(&Report::of(&[asked]).to_json()).unwrap();
@@ -117,14 +117,14 @@ fn the_failed_expectation_comes_before_worse_harm() {
 }
 
 #[test]
-fn a_figure_without_a_mode_gets_its_faults_by_experiment() {
+fn a_metric_without_a_mode_gets_its_faults_by_experiment() {
     let text = format!("{RESTART}expect = {{ '*' = {{ under-replicated = '< 5s' }} }}");
     let mut asked = run(&text, 0);
     investigate(&read(&text), 0, &text, &mut asked, Budget::RUN);
 
     let answer = answer(&asked, Language::English);
     assert_eq!(
-        (answer.figure, answer.mode, answer.root),
+        (answer.metric, answer.mode, answer.root),
         (Some("under-replicated"), None, vec![1])
     );
     assert!(headline(&asked).starts_with("expectation failed: under-replicated is 1"));
@@ -192,7 +192,7 @@ fn a_member_whose_consumer_and_producer_both_fail_dies_once_in_each_life() {
     let events = outcome.trace.numbered().map(|(_, event)| &event.what);
     let ends = events.filter(|it| matches!(it, TraceKind::Member(MemberEvent::Ended { .. })));
     let lives = ends.count() as u64 + 1;
-    let errors: u64 = judged.figures.client_errors.iter().map(|it| it.count).sum();
+    let errors: u64 = judged.metrics.client_errors.iter().map(|it| it.count).sum();
     assert!(errors > lives, "{errors} errors in {lives} lives");
 
     let deaths = judged.metric("fatal-error");
@@ -229,7 +229,7 @@ fn misses_expectation(run: &JudgedRun) -> Option<String> {
     let mut words: Vec<&str> = Vec::new();
     for expected in run.conclusion.expectations.iter().filter(|it| it.is_positive) {
         words.extend(words_of(expected.name));
-        if expected.figure.is_none() {
+        if expected.metric.is_none() {
             words.push(expected.name);
         }
     }
@@ -297,7 +297,7 @@ fn an_outage_does_not_explain_the_latency_of_another_topic() {
         acks = 'all'
         config = { 'linger.ms' = 4000 }";
     let answer = answer(&run(text, 0), Language::English);
-    assert_eq!((answer.figure, answer.mode.as_deref()), (Some("latency"), Some("client-timer")));
+    assert_eq!((answer.metric, answer.mode.as_deref()), (Some("latency"), Some("client-timer")));
 }
 
 #[test]
@@ -305,7 +305,7 @@ fn sends_that_timed_out_are_explained_and_get_no_all_clear() {
     for length in ["15s", "30s", "45s"] {
         let text = TIMED_OUT.replace("30s", length);
         let asked = answer(&run(&text, 0), Language::English);
-        assert_eq!(asked.figure, Some("unknown"));
+        assert_eq!(asked.metric, Some("unknown"));
         assert!(asked.mode.is_some() && asked.cause.is_some(), "{length}: {asked:?}");
 
         let unasked = run(without_expectations(&text), 0);
@@ -436,7 +436,7 @@ fn an_explained_outage_is_not_told_again_as_unexplained() {
         for story in all {
             let share = story.share.expect("it is about a part of the outage");
             assert_eq!(share.part_ms, judged.amount_in(Harm::WriteOutage, story.mode));
-            assert_eq!(share.whole_ms, judged.figures.total(Harm::WriteOutage).amount);
+            assert_eq!(share.whole_ms, judged.metrics.total(Harm::WriteOutage).amount);
             assert!(stories(&[story], Look::plain(200)).contains("this diagnosis covers"));
         }
     }

@@ -3,7 +3,7 @@
 use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
 use faultline_judge::{RunOutcome, examine};
-use faultline_report::{Figure, JudgedRun, Text, Verdict};
+use faultline_report::{JudgedRun, Metric, Text, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_trace::outcome::RollWait;
@@ -124,8 +124,8 @@ fn a_deployment_closes_each_member_and_repeats_nothing() {
         assert_eq!(run.conclusion.verdict, Verdict::AsExpected, "{kind}");
         assert_eq!(ends(&outcome), vec![true; turns(&outcome).len()], "{kind}");
         assert!(turns(&outcome).len() >= 3, "{kind}");
-        assert_eq!(run.figures.get(Figure::Reprocessed), Some(0), "{kind}");
-        assert_eq!(run.figures.get(Figure::Unprocessed), Some(0), "{kind}");
+        assert_eq!(run.metrics.get(Metric::Reprocessed), Some(0), "{kind}");
+        assert_eq!(run.metrics.get(Metric::Unprocessed), Some(0), "{kind}");
     }
 }
 
@@ -169,7 +169,7 @@ fn a_member_stops_cleanly_or_is_restarted() {
         let (run, outcome) = judged(&with_faults(&only_member, &faults));
 
         assert_eq!(ends(&outcome), closed, "{actions:?}");
-        assert_eq!(run.figures.get(Figure::Unprocessed) == Some(0), returns, "{actions:?}");
+        assert_eq!(run.metrics.get(Metric::Unprocessed) == Some(0), returns, "{actions:?}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The series of the chart agree with the figures of their run.
+//! The series of the chart agree with the metrics of their run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use faultline_fuzz::{Profile, generate};
 use faultline_judge::RunOutcome;
 use faultline_report::chart::{Incident, Layout};
 use faultline_report::series::{Machines, Series, Steps};
-use faultline_report::{Figure, Harm, JudgedRun, Language, View};
+use faultline_report::{Harm, JudgedRun, Language, Metric, View};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{load, parse};
 use faultline_testkit::sample;
@@ -58,7 +58,7 @@ fn check_restarts(series: &Series, outcome: &RunOutcome, place: &str) -> u64 {
 }
 
 #[test]
-fn the_series_of_drawn_runs_add_up_to_their_figures() {
+fn the_series_of_drawn_runs_add_up_to_their_metrics() {
     let mut seen = BTreeMap::<&str, u64>::new();
     let profiles = [Profile::All, Profile::Groups, Profile::Replication, Profile::Production];
     for (seed, profile) in sample(40, 1..=1_000).into_iter().zip(profiles.into_iter().cycle()) {
@@ -67,31 +67,31 @@ fn the_series_of_drawn_runs_add_up_to_their_figures() {
         let outcome = run_one(&scenario, 0, seed, RunOptions::default());
         let run = JudgedRun::with_series(&scenario, 0, &outcome);
         let series = run.series.as_deref().unwrap();
-        let figure = |figure| run.figures.shown_in(View::SOURCE, figure);
+        let metric = |metric| run.metrics.shown_in(View::SOURCE, metric);
         let place = format!("{profile:?} {seed}");
 
         // The series begin after the records of the past.
         let has_past = variant.workloads.iter().any(|workload| workload.is_past());
         if !has_past {
-            assert_eq!(series.acked.iter().sum::<u64>(), figure(Figure::Acked), "{place}");
+            assert_eq!(series.acked.iter().sum::<u64>(), metric(Metric::Acked), "{place}");
         }
 
         for wait in &series.waits {
             let length: Duration = wait.periods.iter().map(|it| it.end - it.start).sum();
-            let Some(value) = run.figures.get_in(wait.view, wait.figure) else { continue };
+            let Some(value) = run.metrics.get_in(wait.view, wait.metric) else { continue };
             let shown = length.as_millis() as u64;
             let is_cut = has_past && wait.periods[0].start.is_zero() && shown < value;
             assert!(value.abs_diff(shown) <= 1 || is_cut, "{place}: {value} {wait:?}");
             *seen.entry("waits").or_default() += 1;
         }
-        let has_outage = series.waits.iter().any(|wait| wait.figure == Figure::WriteOutage);
-        assert_eq!(has_outage, figure(Figure::WriteOutage) > 0, "{place}");
+        let has_outage = series.waits.iter().any(|wait| wait.metric == Metric::WriteOutage);
+        assert_eq!(has_outage, metric(Metric::WriteOutage) > 0, "{place}");
 
         // A record whose time is not known has no mark, and the chart says so.
         for harm in [Harm::Lost, Harm::Duplicated, Harm::Reprocessed] {
             let marks = series.harmed.iter().filter(|(kind, _)| *kind == harm);
             let marked: u64 = marks.flat_map(|(_, counts)| counts).map(|(_, count)| count).sum();
-            let all = run.figures.total(harm).amount;
+            let all = run.metrics.total(harm).amount;
             assert!(marked <= all, "{place}: {marked} of {all} {harm:?}");
             *seen.entry("harmed").or_default() += all;
             *seen.entry("marked").or_default() += marked;
@@ -100,13 +100,13 @@ fn the_series_of_drawn_runs_add_up_to_their_figures() {
         let partitions = series.partitions.as_ref().unwrap();
         let end = outcome.ended_at.since(outcome.started_at);
         let time = time_above_zero(&partitions.under_replicated, end).as_millis() as u64;
-        assert_eq!(time, figure(Figure::UnderReplicated), "{place}");
+        assert_eq!(time, metric(Metric::UnderReplicated), "{place}");
         *seen.entry("under-replicated").or_default() += u64::from(time > 0);
         check_leaders(series, &place);
         *seen.entry("restarts").or_default() += check_restarts(series, &outcome, &place);
 
         let total = series.committed_lag.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
-        let single = figure(Figure::CommittedLag);
+        let single = metric(Metric::CommittedLag);
         assert!(single <= total && total <= single * partitions.most(), "{place}: {total}");
         *seen.entry("lag").or_default() += u64::from(total > 0);
     }
@@ -149,7 +149,7 @@ fn the_chart_shows_the_topic_whose_expectation_has_failed() {
         let run = &JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
 
         let series = run.series.as_ref().unwrap();
-        let incident = Incident { run, series, asked: Some(Figure::WriteOutage), markers: &[] };
+        let incident = Incident { run, series, asked: Some(Metric::WriteOutage), markers: &[] };
         let svg = incident.draw(Layout::Wide, Language::English).svg();
         assert!(svg.contains(&format!("write-outage, {harmed}-0")), "{svg}");
     }

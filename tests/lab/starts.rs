@@ -1,7 +1,7 @@
 //! A scenario begins as a running system, and does not end before its members have arrived.
 
 use faultline_judge::RunOutcome;
-use faultline_report::{Figure, JudgedRun};
+use faultline_report::{JudgedRun, Metric};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_trace::{MemberEvent, TraceKind};
@@ -53,8 +53,8 @@ fn only_a_cold_group_misses_the_first_records() {
         assert_eq!(processed(&warm), 60, "{kind}");
         assert!(times(&warm, is_assignment).iter().all(|at| *at < 0), "{kind}");
         assert!(warm.started_at.as_millis() < 60_000, "{kind}");
-        assert_eq!(judged.figures.shown(Figure::Unowned), 0, "{kind}");
-        assert!(judged.figures.consumers.unjoined_members.is_empty(), "{kind}");
+        assert_eq!(judged.metrics.shown(Metric::Unowned), 0, "{kind}");
+        assert!(judged.metrics.consumers.unjoined_members.is_empty(), "{kind}");
 
         let (_, cold) = run("", STEADY, &format!("{kind}\nclients = 3\nstart = '0s'"));
         assert!(processed(&cold) < 60, "{kind}");
@@ -93,8 +93,8 @@ fn a_written_scenario_keeps_its_starts() {
 fn a_run_begins_without_a_group_that_never_forms_and_names_its_member() {
     let cluster = "brokers = 1\nconfig = { 'offsets.topic.replication.factor' = 3 }";
     let (judged, _) = run(cluster, STEADY, CLASSIC);
-    assert_eq!(judged.figures.shown(Figure::Acked), 60);
-    assert_eq!(judged.figures.consumers.unjoined_members, ["consumer-1"]);
+    assert_eq!(judged.metrics.shown(Metric::Acked), 60);
+    assert_eq!(judged.metrics.consumers.unjoined_members, ["consumer-1"]);
 }
 
 #[test]
@@ -111,6 +111,6 @@ fn a_member_that_returns_last_has_time_to_repeat_everything() {
              'max.poll.interval.ms' = {interval}"
         );
         let (judged, _) = run(cluster, STEADY, &member);
-        assert_eq!(judged.figures.shown(Figure::Reprocessed), 60, "{interval}");
+        assert_eq!(judged.metrics.shown(Metric::Reprocessed), 60, "{interval}");
     }
 }

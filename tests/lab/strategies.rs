@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use faultline_sim::{
-    Acks, Builder, Cluster, Consumer, Fault, FaultKind, Figure, Producer, Profile, Scenario,
+    Acks, Builder, Cluster, Consumer, Fault, FaultKind, Metric, Producer, Profile, Scenario,
     Target, Tolerate, Topic, clusters, faults, loads, saved, scenarios, schedules, schedules_for,
 };
 use faultline_testkit::{sample, sample_size};
@@ -85,7 +85,7 @@ fn a_group_that_the_failure_needs_keeps_its_coordinator() {
         "[[workload]]\nkind = 'produce'\n{topic}\nrecords = 5\nacks = 'all'\nstart = '10s'"
     );
     let run = Scenario::parse(&(text.clone() + &producer)).unwrap().run();
-    assert_eq!(run.figure(Figure::Unprocessed), Some(0), "{text}{run}");
+    assert_eq!(run.metric(Metric::Unprocessed), Some(0), "{text}{run}");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_fault_of_a_rack_a_controller_or_a_coordinator_can_be_inspected_and_takes_ef
 }
 
 #[test]
-fn the_typed_history_agrees_with_the_figures() {
+fn the_typed_history_agrees_with_the_metrics() {
     let run = orders(Cluster::new(3))
         .producer(Producer::new("orders").records(30).per_second(20).keys(3).acks(Acks::Leader))
         .consumer(Consumer::new("orders"))
@@ -176,7 +176,7 @@ fn the_typed_history_agrees_with_the_figures() {
     let lost = history.sent.iter().filter(|sent| sent.is_acked && !is_kept(sent.value));
     assert!(run.lost() > 0);
     assert_eq!(lost.count() as u64, run.lost());
-    assert_eq!(Some(history.sent.len() as u64), run.figure(Figure::Sent));
+    assert_eq!(Some(history.sent.len() as u64), run.metric(Metric::Sent));
     assert!(history.received.iter().all(|it| it.client == "consumer-1" && it.key.is_some()));
 }
 

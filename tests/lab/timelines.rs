@@ -1,4 +1,4 @@
-//! Each figure has its own witness, and "What happened" shows only what was recorded. The runs are
+//! Each metric has its own witness, and "What happened" shows only what was recorded. The runs are
 //! generated.
 
 use std::mem::discriminant;
@@ -10,7 +10,7 @@ use faultline_fuzz::second_opinion::wrong_limit;
 use faultline_fuzz::{Profile, generate};
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{Limit, Observation};
-use faultline_report::{Figure, JudgedRun, Language, answer};
+use faultline_report::{JudgedRun, Language, Metric, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Comparison, Expectation, Scenario, parse};
 use faultline_statement::{Anchor, Fact, Statement};
@@ -18,32 +18,32 @@ use faultline_testkit::sample;
 use faultline_trace::{Trace, TraceEvent, TraceKind};
 use faultline_world::Time;
 
-/// The figures that are the length of one wait.
-const WAITS: [Figure; 5] = [
-    Figure::Stall,
-    Figure::Latency,
-    Figure::CommitOutage,
-    Figure::ReadDelay,
-    Figure::ProcessingDelay,
+/// The metrics that are the length of one wait.
+const WAITS: [Metric; 5] = [
+    Metric::Stall,
+    Metric::Latency,
+    Metric::CommitOutage,
+    Metric::ReadDelay,
+    Metric::ProcessingDelay,
 ];
 
-/// Further figures that have a witness, or that have none.
-const OTHERS: [Figure; 9] = [
-    Figure::Lost,
-    Figure::WriteOutage,
-    Figure::LongestWriteOutage,
-    Figure::Lag,
-    Figure::CommittedLag,
-    Figure::FailedCommits,
-    Figure::Rebalancing,
-    Figure::Unowned,
-    Figure::UnderReplicated,
+/// Further metrics that have a witness, or that have none.
+const OTHERS: [Metric; 9] = [
+    Metric::Lost,
+    Metric::WriteOutage,
+    Metric::LongestWriteOutage,
+    Metric::Lag,
+    Metric::CommittedLag,
+    Metric::FailedCommits,
+    Metric::Rebalancing,
+    Metric::Unowned,
+    Metric::UnderReplicated,
 ];
 
-/// Judges a run as if its file expected only that `figure` is zero.
-pub fn asked(scenario: &Scenario, outcome: &RunOutcome, figure: Figure) -> JudgedRun {
+/// Judges a run as if its file expected only that `metric` is zero.
+pub fn asked(scenario: &Scenario, outcome: &RunOutcome, metric: Metric) -> JudgedRun {
     let mut scenario = scenario.clone();
-    let metric = figure.name().to_owned();
+    let metric = metric.name().to_owned();
     scenario.variants[0].expect =
         vec![Expectation { metric, topic: None, cluster: None, compare: Comparison::Eq, value: 0 }];
     JudgedRun::of(&scenario, 0, outcome)
@@ -112,9 +112,9 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
         let verifier = Verifier::new(&scenario.variants[0], &outcome, &trace);
         let is_counted = |line: &Line| has_its_repeats(line, &verifier, outcome.started_at, &trace);
 
-        for figure in WAITS.into_iter().chain(OTHERS) {
-            let place = format!("{profile:?} {seed} {figure:?}");
-            let run = asked(&scenario, &outcome, figure);
+        for metric in WAITS.into_iter().chain(OTHERS) {
+            let place = format!("{profile:?} {seed} {metric:?}");
+            let run = asked(&scenario, &outcome, metric);
             let happened = run.what_happened();
             assert!(run.all_stories().all(|story| story.rejected.is_empty()), "{place}");
             assert_eq!(happened.rejected, [], "{place}");
@@ -137,16 +137,16 @@ fn each_line_is_an_event_and_each_value_was_in_force() {
     assert!(repeated > 10, "{repeated} repeated lines");
 }
 
-/// The length that the witness of a figure must have. The longest delay may be that of a record
+/// The length that the witness of a metric must have. The longest delay may be that of a record
 /// which was never processed. The witness is then the first unprocessed record of its partition.
 /// It may have been sent later, and its wait begins no earlier than its group.
-fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
-    let value = run.figures.shown(figure);
-    let readings = &run.figures.consumers.partitions;
+fn length_of_witness_ms(run: &JudgedRun, metric: Metric) -> u64 {
+    let value = run.metrics.shown(metric);
+    let readings = &run.metrics.consumers.partitions;
     let slowest = readings.iter().find(|reading| reading.processing_delay_ms == value);
 
     match slowest {
-        Some(reading) if figure == Figure::ProcessingDelay && reading.most_delayed.is_none() => {
+        Some(reading) if metric == Metric::ProcessingDelay && reading.most_delayed.is_none() => {
             reading.first_unprocessed.expect("a record was left").lasted.as_millis() as u64
         }
         _ => value,
@@ -154,7 +154,7 @@ fn length_of_witness_ms(run: &JudgedRun, figure: Figure) -> u64 {
 }
 
 #[test]
-fn the_witness_of_a_wait_is_as_long_as_its_figure() {
+fn the_witness_of_a_wait_is_as_long_as_its_metric() {
     let mut witnesses = 0;
     let mut marks = 0;
     let mut shorter = 0;
@@ -165,8 +165,8 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
         let scenario = generate::scenario(profile, seed);
         let outcome = run_one(&scenario, 0, seed, RunOptions::default());
 
-        for figure in WAITS {
-            let run = asked(&scenario, &outcome, figure);
+        for metric in WAITS {
+            let run = asked(&scenario, &outcome, metric);
             let is_asked =
                 run.first_occurrence().map(|it| it.harm) == run.question.and_then(|it| it.harm);
             let Some(period) = run.first_story().and_then(|story| story.period) else { continue };
@@ -175,11 +175,11 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
             }
 
             let length = period.length().as_millis() as u64;
-            let value = length_of_witness_ms(&run, figure);
-            let place = format!("{profile:?} {seed}: {figure:?} needs {value}, and has {length}");
+            let value = length_of_witness_ms(&run, metric);
+            let place = format!("{profile:?} {seed}: {metric:?} needs {value}, and has {length}");
             assert!(length.abs_diff(value) <= 1, "{place}");
-            assert!(length <= run.figures.shown(figure) + 1, "{place}");
-            shorter += usize::from(length + 1 < run.figures.shown(figure));
+            assert!(length <= run.metrics.shown(metric) + 1, "{place}");
+            shorter += usize::from(length + 1 < run.metrics.shown(metric));
 
             // The mark of a wait stands at its end, and not at a later event that its story cites.
             let end_ms = period.until.since(outcome.started_at).as_millis() as u64;
@@ -190,7 +190,7 @@ fn the_witness_of_a_wait_is_as_long_as_its_figure() {
         }
     }
     assert!(witnesses > 30 && marks * 2 > witnesses, "{witnesses} witnesses, {marks} marks");
-    assert!(shorter * 100 <= witnesses, "{shorter} of {witnesses} are shorter than their figure");
+    assert!(shorter * 100 <= witnesses, "{shorter} of {witnesses} are shorter than their metric");
 }
 
 /// The producer of a member keeps Java's defaults, whichever library its consumer is.

@@ -3,7 +3,7 @@
 use faultline_fuzz::second_opinion;
 use faultline_judge::{Judge, RunOutcome, examine};
 use faultline_report::{
-    Check, Expectations, Figure, Harm, JudgedRun, Language, Mode, Obstacle, Verdict,
+    Check, Expectations, Harm, JudgedRun, Language, Metric, Mode, Obstacle, Verdict,
 };
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Target, parse, topology};
@@ -18,7 +18,7 @@ fn read(text: &str) -> Scenario {
     parse("case", "", text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
 }
 
-/// Also checks that the run shows no bug, and that its figures and statements are true.
+/// Also checks that the run shows no bug, and that its metrics and statements are true.
 fn judged(text: &str) -> (JudgedRun, RunOutcome) {
     let scenario = read(text);
     let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
@@ -96,14 +96,14 @@ fn three_controllers_without_disks_may_lose_the_cluster_and_one_of_them_may_not(
         );
     }
     let (run, outcome) = judged(&in_turn);
-    assert_eq!(run.figures.get(Figure::Lost), Some(0));
+    assert_eq!(run.metrics.get(Metric::Lost), Some(0));
     assert!(!Judge::of(&outcome).has_lost_metadata());
 }
 
 #[test]
 fn a_final_read_that_takes_no_time_counts() {
     let (run, _) = judged(&text_of("no-latency"));
-    assert_eq!(run.figures.get(Figure::Lost), Some(0));
+    assert_eq!(run.metrics.get(Metric::Lost), Some(0));
     assert_eq!(run.conclusion.verdict, Verdict::AsExpected);
 }
 
@@ -145,7 +145,7 @@ fn work_in_a_transaction_is_not_reprocessed_while_no_output_is_duplicated() {
         let (run, outcome) = judged(&text);
 
         let [reprocessed, duplicated] =
-            [Figure::Reprocessed, Figure::Duplicated].map(|figure| run.figures.get(figure));
+            [Metric::Reprocessed, Metric::Duplicated].map(|metric| run.metrics.get(metric));
         assert_eq!([reprocessed, duplicated], [Some(0); 2], "after {moment} records");
         in_doubt += outcome.trace.iter().filter(|it| matches!(it.what, Unknown { .. })).count();
     }
@@ -308,7 +308,7 @@ fn a_setting_that_a_stage_cannot_work_with_is_refused_or_fails_without_a_bug() {
         let error = parse("case", "", &with(setting)).expect_err(setting);
         assert!(error.render(false, 120).contains("an idempotent producer needs"), "{setting}");
     }
-    assert_eq!(judged(&with("'max.request.size' = 50")).0.metric("unprocessed"), 3);
+    assert_eq!(judged(&with("'max.request.size' = 50")).0.metric("processed"), 0);
 }
 
 #[test]
@@ -318,5 +318,8 @@ fn a_fault_that_the_duration_cuts_short_gets_a_note() {
         judged(&text).0.conclusion.warning.map(|note| note.get(Language::English).to_owned())
     };
     assert_eq!(note_with("'55s'"), None);
-    assert_eq!(note_with("'300s'").unwrap(), "`duration` ended fault 1 after 55.0 s of its 300 s");
+    assert_eq!(
+        note_with("'300s'").unwrap(),
+        "`duration` ended fault 1 after 55.0 s of its 300.0 s"
+    );
 }

@@ -32,8 +32,8 @@ fn from_outside_compaction_explains_only_records_with_a_successor() {
     let counts = |scenario: Scenario| {
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
         let outside = JudgedRun::on_kafka(&scenario, 0, &outcome, String::new());
-        [JudgedRun::with_figures(&scenario, 0, &outcome), outside]
-            .map(|run| (run.figures.counts.compacted, run.figures.counts.lost_or_unreadable))
+        [JudgedRun::with_metrics(&scenario, 0, &outcome), outside]
+            .map(|run| (run.metrics.counts.compacted, run.metrics.counts.lost_or_unreadable))
     };
     let [inside, outside] = counts(scenario(""));
     assert!(inside == outside && outside.0 > 0 && outside.1 == 0, "{inside:?} {outside:?}");
@@ -57,7 +57,7 @@ fn from_outside_a_log_that_retention_has_emptied_has_lost_nothing() {
         1,
         Duration::ZERO,
     );
-    let counts = JudgedRun::on_kafka(&scenario, 0, &outcome, String::new()).figures.counts;
+    let counts = JudgedRun::on_kafka(&scenario, 0, &outcome, String::new()).metrics.counts;
     assert_eq!((counts.deleted, counts.lost_or_unreadable), (5, 0));
 }
 

@@ -63,7 +63,7 @@ fn children_wait_on_simulated_time() {
 
 /// The suite `kafka-mirror` has MirrorMaker itself.
 #[test]
-fn a_mirror_gets_its_properties_and_has_no_figures_unless_it_reads() {
+fn a_mirror_gets_its_properties_and_has_no_metrics_unless_it_reads() {
     let Some(here) = place() else { return };
     let run = |script: &str| {
         let mirror = format!("[mirror]\ncommand = ['sh', '-c', '{script}']");

@@ -45,12 +45,12 @@ fn played_runs(kafka: &str, file: &str, args: &str) -> (i32, Vec<Value>) {
     (code, runs.filter(|run| run["real"]["digest"].is_string()).cloned().collect())
 }
 
-/// Whether the figures agree. The decisions of a run with races can diverge by chance.
+/// Whether the metrics agree. The decisions of a run with races can diverge by chance.
 fn has_same_outcome(real: &Value) -> bool {
     real["agreement"] == "agrees" || real["agreement"] == "same-outcome"
 }
 
-/// Asserts that a scenario keeps its claims on Kafka and on the model, with the same figures. The
+/// Asserts that a scenario keeps its claims on Kafka and on the model, with the same metrics. The
 /// exit code of `--on` ignores the model, so this is what fails on a difference.
 fn assert_both_keep_the_claims(args: &str) {
     let (code, runs) = played_runs("kafka", "", args);
@@ -133,7 +133,7 @@ fn an_upgrade_in_the_first_rebalance_stops_a_consumer() {
     assert!(breaks(&runs[0], "undue-error"), "{runs:?}");
 }
 
-/// Only the model checks the rules of share groups, so their defects show in the figures.
+/// Only the model checks the rules of share groups, so their defects show in the metrics.
 #[test]
 #[ignore = "it needs Apache Kafka"]
 fn share_groups_lose_and_repeat_the_same_records() {
@@ -328,7 +328,7 @@ fn a_planted_defect_differs() {
     };
     assert!(matches!(compare("").agreement, Agreement::Agrees | Agreement::SameOutcome));
     let planted = compare("'ack-after-leader'");
-    assert!(planted.figures.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");
+    assert!(planted.metrics.iter().any(|it| it.name == "lost" && it.differs()), "{planted:?}");
     assert!(planted.files.unwrap().join("seed-1/broker-1.log").exists());
 }
 

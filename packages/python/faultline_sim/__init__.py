@@ -92,10 +92,10 @@ class History:
         __tracebackhide__ = True
         self.expect("repeated=0")
 
-    def expect(self, figures):
-        """Fails unless the whole file has these figures, such as "lost=0,repeated<=5"."""
+    def expect(self, metrics):
+        """Fails unless the whole file has these metrics, such as "lost=0,repeated<=5"."""
         __tracebackhide__ = True
-        _run("check", self.path, "--expect", figures)
+        _run("check", self.path, "--expect", metrics)
 
     def _write(self, function, outcome, value, **more):
         if self.held is not None:

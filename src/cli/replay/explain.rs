@@ -64,11 +64,11 @@ impl<'a> Told<'a> {
             faultline_explain::explain(&scenario.variants[variant], &outcome, cases)
                 .with_context(|| saved.name())?;
 
-        let judge = if is_general { JudgedRun::of } else { JudgedRun::with_figures };
+        let judge = if is_general { JudgedRun::of } else { JudgedRun::with_metrics };
         let mut report = judge(scenario, variant, &outcome);
         report.overrides.clone_from(&saved.set);
         if is_general {
-            report.add_stories_of_figures(&mut explanations);
+            report.add_stories_of_metrics(&mut explanations);
         }
 
         let mut original = None;

@@ -22,7 +22,7 @@ pub struct Harmed {
     pub extent: Extent,
     /// `None` for the kinds on which the judge does not rule, such as waits.
     pub ruling: Option<Ruling>,
-    /// False if the answer leaves it out. A figure may still count it, such as a short stall.
+    /// False if the answer leaves it out. A metric may still count it, such as a short stall.
     pub is_harmful: bool,
 }
 
@@ -59,7 +59,7 @@ pub enum Client {
     Program(Name),
 }
 
-/// The cluster or the topic that a figure is about.
+/// The cluster or the topic that a metric is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum View {
     Cluster(Side),
@@ -238,7 +238,7 @@ impl Scope {
         }
     }
 
-    /// The clusters and topics whose figures count it.
+    /// The clusters and topics whose metrics count it.
     pub(crate) fn views(self) -> Vec<View> {
         let cluster = View::Cluster(self.cluster);
         let mut views = match self.place {

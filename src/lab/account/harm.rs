@@ -3,16 +3,16 @@
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Class, Damage, Rule};
 use faultline_statement::words::Language;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use serde_json::json;
 
 use crate::View;
 
-/// A limit that a scenario sets on a figure.
+/// A limit that a scenario sets on a metric.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Bound {
     pub view: View,
-    pub figure: Figure,
+    pub metric: Metric,
     /// The last value that is no harm.
     pub limit: u64,
     /// True if values above the limit are harmful, and false if those below it are.
@@ -32,7 +32,7 @@ impl Bound {
 
 macro_rules! harms {
     ($($name:ident)*) => {
-        /// A kind of harm. Each is defined and measured by the [`Figure`] of the same name, and is
+        /// A kind of harm. Each is defined and measured by the [`Metric`] of the same name, and is
         /// serialized as that name. [`Harm::ORDER`] ranks them in an answer.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Harm {
@@ -42,30 +42,30 @@ macro_rules! harms {
             $($name,)*
             /// Records that are in the log, although their producers waited in vain.
             WrittenUnacknowledged,
-            /// A figure is beyond its bound. This kind has no entries, and so no failure mode.
+            /// A metric is beyond its bound. This kind has no entries, and so no failure mode.
             Beyond(Bound),
         }
 
         impl Harm {
-            /// The figure that measures it. `None` if an expectation cannot name it as one.
-            pub fn figure(self) -> Option<Figure> {
+            /// The metric that measures it. `None` if an expectation cannot name it as one.
+            pub fn metric(self) -> Option<Metric> {
                 match self {
                     Harm::Rule(..) | Harm::WrittenUnacknowledged => None,
-                    Harm::Beyond(bound) => Some(bound.figure),
-                    $(Harm::$name => Some(Figure::$name)),*
+                    Harm::Beyond(bound) => Some(bound.metric),
+                    $(Harm::$name => Some(Metric::$name)),*
                 }
             }
 
-            /// The harm of which a figure shows more if it rises.
-            pub fn of(figure: Figure) -> Option<Harm> {
-                match figure {
-                    $(Figure::$name => Some(Harm::$name),)*
-                    Figure::OutOfOrder => Some(Harm::Reordered),
-                    Figure::LongestWriteOutage => Some(Harm::WriteOutage),
-                    Figure::Stalled => Some(Harm::Stall),
-                    Figure::Lag | Figure::ProcessingDelay => Some(Harm::Late),
-                    Figure::FailedCommits => Some(Harm::CommitOutage),
-                    Figure::Rpo => Some(Harm::MirrorMissing),
+            /// The harm of which a metric shows more if it rises.
+            pub fn of(metric: Metric) -> Option<Harm> {
+                match metric {
+                    $(Metric::$name => Some(Harm::$name),)*
+                    Metric::OutOfOrder => Some(Harm::Reordered),
+                    Metric::LongestWriteOutage => Some(Harm::WriteOutage),
+                    Metric::Stalled => Some(Harm::Stall),
+                    Metric::Lag | Metric::ProcessingDelay => Some(Harm::Late),
+                    Metric::FailedCommits => Some(Harm::CommitOutage),
+                    Metric::Rpo => Some(Harm::MirrorMissing),
                     _ => None,
                 }
             }
@@ -145,7 +145,7 @@ impl Harm {
             Harm::Rule(rule, _) => rule.name(),
             Harm::UnreadableRecords => "unreadable",
             Harm::WrittenUnacknowledged => "written-unacknowledged",
-            _ => self.figure().expect("all other kinds have a figure").name(),
+            _ => self.metric().expect("all other kinds have a metric").name(),
         }
     }
 
@@ -183,7 +183,7 @@ impl Harm {
     pub fn is_time(self) -> bool {
         use Harm::*;
         if let Beyond(bound) = self {
-            return bound.figure.is_time();
+            return bound.metric.is_time();
         }
         matches!(self, WriteOutage | Stall | Late | CommitOutage | Rto | ReadDelay)
     }
@@ -192,7 +192,7 @@ impl Harm {
     pub fn stated(self) -> &'static str {
         match self {
             Harm::Rule(rule, _) if rule.is_loss() => Harm::Lost.name(),
-            // This rule has the name of a figure that counts records.
+            // This rule has the name of a metric that counts records.
             Harm::Rule(rule, _) if rule == Rule::Unreadable.into() => "unreadable-partitions",
             Harm::Beyond(bound) if !bound.is_upper => "shortfall",
             Harm::Beyond(_) if self.is_time() => "too-long",

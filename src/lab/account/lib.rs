@@ -1,22 +1,22 @@
-//! The one list of what a run has harmed, and the figures that follow from it.
+//! The one list of what a run has harmed, and the metrics that follow from it.
 //!
 //! [`Account::of`] asks the timeline what happened, and the judge whether Kafka allows it. Each
 //! entry of the result is a [`Harmed`]: a kind of [`Harm`], a [`Scope`], the records or the waits,
-//! and the ruling. [`Figures::of`] counts these entries, and `faultline-explain` divides the same
-//! entries among failure modes. So a figure and its explanation cannot disagree.
+//! and the ruling. [`Metrics::of`] counts these entries, and `faultline-explain` divides the same
+//! entries among failure modes. So a metric and its explanation cannot disagree.
 //!
 //! For example, a leader loses power while it alone has 47 acknowledged records:
 //!
 //! 1. The final read does not return them, so `list::records` asks the judge about each.
 //! 2. They share a partition and a ruling, and so become one entry of the kind [`Harm::Lost`].
-//! 3. The figure `lost` is the sum of such entries, for the cluster and for each topic.
+//! 3. The metric `lost` is the sum of such entries, for the cluster and for each topic.
 //!
 //! This crate knows neither why something happened, nor whether the scenario expected it.
 
 mod entry;
-mod figures;
 mod harm;
 mod list;
+mod metrics;
 pub mod series;
 mod witness;
 
@@ -28,16 +28,16 @@ use faultline_judge::{Finding, Judge, Ruling, RunOutcome};
 use faultline_scenario::{Side, TARGET_METRICS, Variant};
 use faultline_timeline::groups::Consumers;
 use faultline_timeline::mirror::Failover;
-use faultline_timeline::{End, Figure};
+use faultline_timeline::{End, Metric};
 
 pub use entry::{
     Absence, Client, Extent, Harmed, HarmedRecord, Period, Place, Scope, Symptom, View, Waiter,
 };
-pub use figures::{
-    Counts, Figures, GroupCounts, LostRecord, Outages, Topic, Total, produce_latency,
-};
 pub use harm::{Bound, Harm};
 pub use list::ProgramWork;
+pub use metrics::{
+    Counts, GroupCounts, LostRecord, Metrics, Outages, Topic, Total, produce_latency,
+};
 pub use witness::Witness;
 
 use crate::list::List;
@@ -57,7 +57,7 @@ pub struct Account<'a> {
     pub outcome: &'a RunOutcome,
     pub servers: Servers,
     pub entries: Vec<Harmed>,
-    /// The kinds that the run could have shown. The figure of any other is not zero, but missing.
+    /// The kinds that the run could have shown. The metric of any other is not zero, but missing.
     measured: BTreeSet<(View, Harm)>,
     /// What the checks have found in the clients' history.
     pub anomalies: Anomalies,
@@ -115,8 +115,8 @@ impl<'a> Account<'a> {
     /// The entries that make up the [`Total`] of a kind. Records add up. Waits of different clients
     /// happen side by side, so only the longest entry counts.
     pub fn counted(&self, kind: Harm) -> Vec<&Harmed> {
-        let view = match kind.figure() {
-            Some(figure) => view_of_clients(figure, self.failover.as_ref()),
+        let view = match kind.metric() {
+            Some(metric) => view_of_clients(metric, self.failover.as_ref()),
             None => View::Cluster(Side::Source),
         };
         self.counted_in(view, kind)
@@ -143,14 +143,14 @@ pub fn count_records(variant: &Variant, outcome: &RunOutcome) -> (Counts, Option
     list.add_missing(&Anomalies::default(), &Rulings::new(variant, outcome, Servers::Model));
 
     let (counts, _) = Counts::of(&outcome.timeline, &list.entries);
-    (counts, figures::worst_loss(&list.entries))
+    (counts, metrics::worst_loss(&list.entries))
 }
 
-/// The cluster that a figure is about, unless somebody names one. After a failover, the clients see
+/// The cluster that a metric is about, unless somebody names one. After a failover, the clients see
 /// only the target.
-fn view_of_clients(figure: Figure, failover: Option<&Failover>) -> View {
+fn view_of_clients(metric: Metric, failover: Option<&Failover>) -> View {
     let has_failed_over = failover.is_some_and(|failover| failover.at_ms.is_some());
-    if figure.is_of_mirror() || (has_failed_over && TARGET_METRICS.contains(&figure.name())) {
+    if metric.is_of_mirror() || (has_failed_over && TARGET_METRICS.contains(&metric.name())) {
         View::Cluster(Side::Target)
     } else {
         View::Cluster(Side::Source)

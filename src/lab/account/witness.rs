@@ -1,13 +1,13 @@
-//! The witness of a figure: the record, the wait or the error that gave it its value. An answer
-//! explains that witness, however small the figure is.
+//! The witness of a metric: the record, the wait or the error that gave it its value. An answer
+//! explains that witness, however small the metric is.
 //!
-//! A figure that counts harm has the entries of that harm. One that is the highest of many values
+//! A metric that counts harm has the entries of that harm. One that is the highest of many values
 //! has the wait in which it was reached. A sum over the whole run, such as `throughput`, has none.
 
 use std::time::Duration;
 
 use faultline_protocol::topic_of;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::groups::{Reading, Wait};
 use faultline_trace::{Awaited, TraceKind};
 use faultline_world::name::Name;
@@ -15,14 +15,14 @@ use faultline_world::name::Name;
 use crate::list::{scope_of_reading, without_overlap};
 use crate::{Absence, Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
-/// The figures that are the length of their witness. Only a record that was never processed has
+/// The metrics that are the length of their witness. Only a record that was never processed has
 /// another one as its witness: the first unprocessed record of its partition.
-pub(crate) const WAITS: [Figure; 6] = {
-    use Figure::*;
+pub(crate) const WAITS: [Metric; 6] = {
+    use Metric::*;
     [WriteOutage, LongestWriteOutage, Stall, ReadDelay, CommitOutage, ProcessingDelay]
 };
 
-/// What gave a figure its value.
+/// What gave a metric its value.
 #[derive(Clone, Debug)]
 pub enum Witness {
     /// The [counted](Account::counted) entries of this kind.
@@ -32,13 +32,13 @@ pub enum Witness {
 }
 
 impl Account<'_> {
-    /// The witness of a figure that is too high, or that is expected to be high. `counted` is the
-    /// kind of harm that the figure counts, if it counts one.
-    pub fn witness(&self, view: View, figure: Figure, counted: Option<Harm>) -> Option<Witness> {
-        use Figure::*;
-        let wait = match figure {
+    /// The witness of a metric that is too high, or that is expected to be high. `counted` is the
+    /// kind of harm that the metric counts, if it counts one.
+    pub fn witness(&self, view: View, metric: Metric, counted: Option<Harm>) -> Option<Witness> {
+        use Metric::*;
+        let wait = match metric {
             _ if view == View::TARGET => return self.first_listed(counted.as_slice()),
-            _ if WAITS.contains(&figure) => self.wait_of(view, figure),
+            _ if WAITS.contains(&metric) => self.wait_of(view, metric),
             Stalled => self.wait_of(view, Stall),
             FailedCommits => self.outage_with_failed_commits(),
             Latency => self.slow_send(view),
@@ -60,22 +60,22 @@ impl Account<'_> {
     }
 
     /// The wait whose length is one of the [`WAITS`].
-    pub(crate) fn wait_of(&self, view: View, figure: Figure) -> Option<Harmed> {
-        match figure {
-            Figure::LongestWriteOutage => self.longest_outage(view),
-            Figure::ProcessingDelay => self.most_delayed_record(view),
-            _ => self.longest_entry(view, Harm::of(figure)?),
+    pub(crate) fn wait_of(&self, view: View, metric: Metric) -> Option<Harmed> {
+        match metric {
+            Metric::LongestWriteOutage => self.longest_outage(view),
+            Metric::ProcessingDelay => self.most_delayed_record(view),
+            _ => self.longest_entry(view, Harm::of(metric)?),
         }
     }
 
-    /// The witness of a figure of work that is too low: the records that it does not count.
-    pub fn witness_of_shortfall(&self, figure: Figure) -> Option<Witness> {
+    /// The witness of a metric of work that is too low: the records that it does not count.
+    pub fn witness_of_shortfall(&self, metric: Metric) -> Option<Witness> {
         use Harm::*;
-        self.first_listed(match figure {
-            Figure::Sent => &[Hung, FatalError],
-            Figure::Acked => &[Hung, Failed, Aborted],
-            Figure::Read => &[Lost, UnreadableRecords, Failed],
-            Figure::Processed => &[Skipped, Unprocessed, Exhausted, DeadLettered, Lost, Failed],
+        self.first_listed(match metric {
+            Metric::Sent => &[Hung, FatalError],
+            Metric::Acked => &[Hung, Failed, Aborted],
+            Metric::Read => &[Lost, UnreadableRecords, Failed],
+            Metric::Processed => &[Skipped, Unprocessed, Exhausted, DeadLettered, Lost, Failed],
             _ => &[],
         })
     }
@@ -89,7 +89,7 @@ impl Account<'_> {
         self.entries.iter().filter(move |entry| entry.scope.views().contains(&view))
     }
 
-    /// The kind of the entry that has most of the records which a figure counts.
+    /// The kind of the entry that has most of the records which a metric counts.
     fn most_records(&self, view: View, counts: fn(Harm, Symptom) -> bool) -> Option<Witness> {
         let count = |entry: &Harmed| {
             entry.records().iter().filter(|record| counts(entry.kind, record.symptom)).count()
@@ -256,7 +256,7 @@ fn witness_of_reading(reading: &Reading, processed: Option<Wait>) -> Option<Harm
         return entries.find(|entry| entry.kind == Harm::Unprocessed);
     };
 
-    // Within a millisecond, no figure can tell two records apart.
+    // Within a millisecond, no metric can tell two records apart.
     let is_same = |longest: &Wait| longest.lasted.as_millis() == own.lasted.as_millis();
     let wait = reading.longest.filter(is_same).unwrap_or(own);
     Some(wait_entry(Harm::Late, scope_of_reading(reading), period_of(wait), Waiter::Record(wait)))

@@ -68,7 +68,7 @@ impl Case<'_> {
     fn damage(&self, runs: &[JudgedRun]) -> Vec<Damage> {
         let mut damage = Vec::new();
         for kind in HARMS {
-            let amount = |run: &JudgedRun| run.figures.total(kind).amount;
+            let amount = |run: &JudgedRun| run.metrics.total(kind).amount;
             let harmed = runs.iter().filter(|run| amount(run) > 0);
             let Some(worst) = harmed.clone().rev().max_by_key(|run| amount(run)) else { continue };
 

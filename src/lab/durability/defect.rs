@@ -38,7 +38,7 @@ impl Plan {
 
         for seed in 1..=SEEDS {
             let outcome = run_one(&scenario, 0, seed, RunOptions::default());
-            let report = JudgedRun::with_figures(&scenario, 0, &outcome);
+            let report = JudgedRun::with_metrics(&scenario, 0, &outcome);
             let (_, defects) = known::judge(&scenario, &report, Class::Bug);
 
             let run = Run::of(&scenario, &outcome);

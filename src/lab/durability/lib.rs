@@ -135,7 +135,7 @@ pub struct Cell {
     pub defect: Option<Loss>,
 }
 
-/// The figures of one run.
+/// The metrics of one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Run {
     pub seed: u64,
@@ -293,7 +293,7 @@ impl Plan {
             Vec::from_iter(places.iter().map(|&(row, incident)| self.scenario(row, incident).0));
 
         // A run without a loss counts only if its incident really happened.
-        let figures = |index: usize, outcome: &RunOutcome| {
+        let metrics = |index: usize, outcome: &RunOutcome| {
             let scenario = &scenarios[index];
             let (_, incident) = places[index];
             let run = Run::of(scenario, outcome);
@@ -304,7 +304,7 @@ impl Plan {
             pool,
             scenarios.iter().map(|scenario| (scenario, 0)),
             depth.seeds,
-            figures,
+            metrics,
         );
 
         let mut cells = Vec::new();

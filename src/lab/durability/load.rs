@@ -58,7 +58,7 @@ pub struct LoadPoint {
     /// `None` if nothing was acknowledged. Unless the load is borne, it depends on the run's
     /// length.
     pub median_ms: Option<f64>,
-    /// The figure `throughput`.
+    /// The metric `throughput`.
     pub throughput: Option<u64>,
     /// Whether every record was acknowledged, and the backlog had stopped growing.
     pub is_borne: bool,

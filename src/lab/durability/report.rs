@@ -129,7 +129,7 @@ impl Durability<'_> {
         median(cell.losing().map(|run| run.lost))
     }
 
-    /// The loss of a cell in one word or figure.
+    /// The loss of a cell in one word or metric.
     pub(crate) fn amount(&self, cell: &Cell, words: Words) -> String {
         match self.lost_records(cell) {
             _ if !cell.is_known() => words.plain("unknown"),

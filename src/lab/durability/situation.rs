@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_fuzz::load::holds_for_any_length;
-use faultline_report::Figure;
+use faultline_report::Metric;
 use faultline_scenario::{
     Comparison, Expectation, FaultKind, Rate, Role, Scenario, Tolerance, Variant,
 };
@@ -193,7 +193,7 @@ fn forbid_unclean_elections(variant: &mut Variant) {
 
 fn no_loss() -> Expectation {
     Expectation {
-        metric: Figure::Lost.name().to_owned(),
+        metric: Metric::Lost.name().to_owned(),
         topic: None,
         cluster: None,
         compare: Comparison::Eq,
@@ -202,7 +202,7 @@ fn no_loss() -> Expectation {
 }
 
 fn is_about_loss(expectation: &Expectation) -> bool {
-    expectation.metric == Figure::Lost.name()
+    expectation.metric == Metric::Lost.name()
 }
 
 fn forbids_loss(expectation: &Expectation) -> bool {

@@ -1,4 +1,4 @@
-//! Finds what the figure in question needs, by leaving out faults, defects, ends of clients and
+//! Finds what the metric in question needs, by leaving out faults, defects, ends of clients and
 //! late starts.
 
 use std::collections::BTreeSet;
@@ -251,7 +251,7 @@ impl Search<'_, '_> {
         }
     }
 
-    /// The figure on the seed of the run, with all factors and with only these. It is `None` if
+    /// The metric on the seed of the run, with all factors and with only these. It is `None` if
     /// that seed does not show how the others enlarge it.
     fn effect_of_keeping(&mut self, kept: &Factors) -> Result<Option<Effect>, Spent> {
         let run = &self.survey.damaged[0];

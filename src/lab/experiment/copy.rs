@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use faultline_runner::interrupt;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Reduction, Scenario, parse, render};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_verdict::{Goal, Harm, JudgedRun, SmallCopy};
 
 use crate::goal;
@@ -26,7 +26,7 @@ pub(crate) struct ChosenCopy {
 impl ChosenCopy {
     pub fn describe(&self) -> SmallCopy {
         SmallCopy {
-            records: self.report.figures.shown(Figure::Sent),
+            records: self.report.metrics.shown(Metric::Sent),
             is_weighted: self.reduction.is_weighted,
             limit: if let Harm::Beyond(bound) = self.goal.harm { Some(bound.limit) } else { None },
             scenario: self.text.clone(),

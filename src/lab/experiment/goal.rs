@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use faultline_explain::Harm;
 use faultline_scenario::Comparison;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_verdict::{Bound, Check, ExpectationReport, Goal, JudgedRun, Verdict};
 
 /// The goal of a run, or `None` if it has nothing to fix.
@@ -23,7 +23,7 @@ pub(crate) fn of(run: &JudgedRun) -> Option<Goal> {
     }
 
     // Nobody needs a fix for a file that demands some harm, and has got another amount of it.
-    if asked.is_positive && asked.figure.is_none_or(Figure::is_cost) {
+    if asked.is_positive && asked.metric.is_none_or(Metric::is_cost) {
         return None;
     }
     Some(Goal { harm: broken_bound(asked).map_or(harm, Harm::Beyond), must_pass })
@@ -52,35 +52,35 @@ fn broken_bound(failed: &ExpectationReport) -> Option<Bound> {
         Comparison::Le | Comparison::Ge | Comparison::Eq => (value, actual > value),
         Comparison::Ne => return None,
     };
-    Some(Bound { view, figure: failed.figure?, limit, is_upper })
+    Some(Bound { view, metric: failed.metric?, limit, is_upper })
 }
 
 /// The harm that a file demonstrates. Some wait remains after most failures, so a wait is gone if
 /// it is at most half as long, and shorter than the file demands.
 fn demonstrated(met: &ExpectationReport, harm: Harm) -> Harm {
     let ExpectationReport { view, actual, compare, value, .. } = *met;
-    let Some(figure) = met.figure.filter(|_| harm.is_time() && value > 0) else { return harm };
+    let Some(metric) = met.metric.filter(|_| harm.is_time() && value > 0) else { return harm };
 
     let demanded = if compare == Comparison::Gt { value } else { value - 1 };
-    Harm::Beyond(Bound { view, figure, limit: demanded.min(actual / 2), is_upper: true })
+    Harm::Beyond(Bound { view, metric, limit: demanded.min(actual / 2), is_upper: true })
 }
 
-/// The value of the figure in question, or `None` if a run could not measure it.
+/// The value of the metric in question, or `None` if a run could not measure it.
 pub(crate) fn value(goal: Goal, run: &JudgedRun) -> Option<u64> {
     if run.conclusion.verdict >= Verdict::Unfinished {
         return None;
     }
     match goal.harm {
-        Harm::Beyond(bound) => run.figures.get_in(bound.view, bound.figure),
+        Harm::Beyond(bound) => run.metrics.get_in(bound.view, bound.metric),
         // A short wait is no harm, and still has a length.
-        harm if harm.is_time() => Some(harm.figure().map_or(0, |it| run.figures.shown(it))),
-        harm => Some(run.figures.total(harm).amount),
+        harm if harm.is_time() => Some(harm.metric().map_or(0, |it| run.metrics.shown(it))),
+        harm => Some(run.metrics.total(harm).amount),
     }
 }
 
 /// The amount of harm in that value.
 pub(crate) fn amount(goal: Goal, run: &JudgedRun) -> Option<u64> {
-    value(goal, run).map(|_| run.figures.total(goal.harm).amount)
+    value(goal, run).map(|_| run.metrics.total(goal.harm).amount)
 }
 
 /// The worst value among some runs, or `None` if one of them has none.
@@ -104,7 +104,7 @@ pub(crate) fn is_met(goal: Goal, run: &JudgedRun) -> bool {
 pub(crate) fn breaks_file(before: &JudgedRun, after: &JudgedRun) -> bool {
     let mut expectations = before.conclusion.expectations.iter();
     let demonstrates =
-        expectations.any(|it| it.is_positive && it.figure.is_none_or(Figure::is_cost));
+        expectations.any(|it| it.is_positive && it.metric.is_none_or(Metric::is_cost));
     let passes = |run: &JudgedRun| run.conclusion.verdict == Verdict::AsExpected;
     !demonstrates && passes(before) && !passes(after)
 }
@@ -115,10 +115,10 @@ pub(crate) fn unmet(goal: Goal, run: &JudgedRun) -> impl Iterator<Item = &Expect
     expectations.filter(move |it| goal.must_pass && it.check != Check::Met)
 }
 
-/// The time that the figure in question must stay below, if it has such a limit.
+/// The time that the metric in question must stay below, if it has such a limit.
 pub(crate) fn time_limit(goal: Goal) -> Option<Duration> {
     match goal.harm {
-        Harm::Beyond(Bound { figure, limit, is_upper: true, .. }) if figure.is_time() => {
+        Harm::Beyond(Bound { metric, limit, is_upper: true, .. }) if metric.is_time() => {
             Some(Duration::from_millis(limit + 1))
         }
         _ => None,

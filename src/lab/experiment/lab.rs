@@ -161,7 +161,7 @@ pub struct Original(Trial);
 impl Original {
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Original {
         let only = crate::with_only(scenario, variant);
-        Original(Trial::of(&only, outcome, JudgedRun::with_figures(&only, 0, outcome)))
+        Original(Trial::of(&only, outcome, JudgedRun::with_metrics(&only, 0, outcome)))
     }
 }
 
@@ -269,7 +269,7 @@ impl Trial {
             Difference::Edited(..) | Difference::FullSize(_) => {
                 JudgedRun::with_series(scenario, 0, &outcome)
             }
-            _ => JudgedRun::with_figures(scenario, 0, &outcome),
+            _ => JudgedRun::with_metrics(scenario, 0, &outcome),
         };
         let mut trial = Trial::of(scenario, &outcome, report);
 

@@ -1,6 +1,6 @@
 //! Finds causes and remedies by running a scenario again with one thing changed.
 //!
-//! Only the figure in question gets experiments, and `goal` says what a fix has to reach. Any
+//! Only the metric in question gets experiments, and `goal` says what a fix has to reach. Any
 //! change shifts all later timing, so one run with one change proves nothing. `survey` first runs
 //! the unchanged scenario on further seeds. That shows how often the damage falls by chance.
 //! `causes` then leaves out faults and defects, and `remedies` tries the changes of `candidates`.
@@ -48,7 +48,7 @@ pub fn has_damage(report: &JudgedRun) -> bool {
     report.conclusion.verdict < Verdict::Unfinished && goal::of(report).is_some()
 }
 
-/// Experiments on the figure in question, and adds its causes and its remedy to the `report`.
+/// Experiments on the metric in question, and adds its causes and its remedy to the `report`.
 /// `text` is the file from which `scenario` was read.
 pub fn investigate(
     scenario: &Scenario,
@@ -153,7 +153,7 @@ fn not_begun(report: &JudgedRun, lead: &Occurrence, goal: Goal) -> Experiment {
     Experiment {
         damage: lead.harm,
         mode: lead.mode,
-        amount: report.figures.total(lead.harm).amount,
+        amount: report.metrics.total(lead.harm).amount,
         goal,
         small_copy: None,
         seeds: 1,

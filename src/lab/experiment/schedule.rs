@@ -143,7 +143,7 @@ pub(crate) fn own_transactional_ids(variant: &Variant, run: &JudgedRun) -> Optio
         let Some(config) = workload.producer_config() else { continue };
         let id = &config.transactional_id;
 
-        let mut errors = run.figures.client_errors.iter();
+        let mut errors = run.metrics.client_errors.iter();
         let has_died = errors.any(|it| it.is_fatal && *it.client == *workload.name);
         if has_died && !id.is_empty() && variant.shares_transactional_id(id) {
             return Some(Procedure::OwnTransactionalIds);

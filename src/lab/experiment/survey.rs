@@ -1,4 +1,4 @@
-//! Finds out how often the figure in question falls by chance.
+//! Finds out how often the metric in question falls by chance.
 
 use std::sync::Arc;
 
@@ -27,9 +27,9 @@ impl Survey {
         Survey { harm, damaged: vec![lab.original.clone()], spared: Vec::new(), chance: 1.0 }
     }
 
-    /// The damage in a run. It is zero while the figure keeps its limit.
+    /// The damage in a run. It is zero while the metric keeps its limit.
     pub fn amount(&self, trial: &Trial) -> u64 {
-        trial.report.figures.total(self.harm).amount
+        trial.report.metrics.total(self.harm).amount
     }
 
     /// Runs further seeds until there are enough for a test, or the damage has proved too rare.

@@ -337,7 +337,7 @@ fn a_large_scenario_is_searched_on_a_copy_and_confirmed_at_full_size() {
     assert_eq!(saved.variants[0].producers().next().unwrap().1.records, 120);
     let remedy = report.remedy.as_ref().unwrap();
     let fixed = faultline_scenario::parse("fixed", "", &remedy.scenario).unwrap();
-    let run = JudgedRun::with_figures(&fixed, 0, &run_one(&fixed, 0, 1, RunOptions::default()));
+    let run = JudgedRun::with_metrics(&fixed, 0, &run_one(&fixed, 0, 1, RunOptions::default()));
     assert_eq!(run.metric("sent"), 3_000);
     assert_eq!(run.measured("write-outage"), remedy.tried.full_size.unwrap().value);
 }

@@ -277,7 +277,7 @@ pub(crate) fn diagnose_record<'r, 'a>(
     Diagnosis { order: Some(record.order), ..Diagnosis::drafted(story, mode, vec![offset]) }
 }
 
-/// A story names the harm to its record more exactly than a figure does.
+/// A story names the harm to its record more exactly than a metric does.
 fn name_of_story(kind: Harm, symptom: Symptom) -> Harm {
     match (kind, symptom) {
         (Harm::Compacted, _)

@@ -164,7 +164,7 @@ impl Run<'_> {
         stories
     }
 
-    /// Tells a wait that the account does not count, under the `name` of its figure. The story is
+    /// Tells a wait that the account does not count, under the `name` of its metric. The story is
     /// that of its largest mode.
     pub fn tell_witness(&self, wait: &Harmed, name: Harm) -> Option<Explanation> {
         let parts = diagnose_all(self, &[wait]);

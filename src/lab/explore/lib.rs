@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alphabet::Alphabet;
-use faultline_account::{Account, Counts, Figures, Harm, Servers};
+use faultline_account::{Account, Counts, Harm, Metrics, Servers};
 use faultline_fuzz::known::is_accepted;
 use faultline_judge::{Broken, Ruling, RunOutcome, examine};
 use faultline_protocol::defect::Defect;
@@ -108,7 +108,7 @@ impl Outcome {
         matches!(self, Outcome::Broken(Broken::Panicked | Broken::Unfinished))
     }
 
-    /// The name of its figure or its rule.
+    /// The name of its metric or its rule.
     pub fn name(&self) -> String {
         match self {
             Outcome::Lost => "lost".to_owned(),
@@ -357,7 +357,7 @@ impl Space {
         }
 
         let account = Account::of(self.variant(), run, Servers::Model);
-        let figures = Figures::of(&account);
+        let metrics = Metrics::of(&account);
 
         let mut outcomes = BTreeSet::new();
         for finding in account.findings.iter().filter(|finding| finding.ruling.severity().is_some())
@@ -369,14 +369,14 @@ impl Space {
                 broken
             });
         }
-        if self.has_lost(schedule, figures.counts) {
+        if self.has_lost(schedule, metrics.counts) {
             let is_excused = self.accepts_defects() && self.accepts_losses(&account);
             outcomes.insert(if is_excused { Outcome::AcceptedDefect } else { Outcome::Lost });
         }
-        if figures.group_counts.skipped > self.usual_misses.skipped_in(&account) {
+        if metrics.group_counts.skipped > self.usual_misses.skipped_in(&account) {
             outcomes.insert(Outcome::Skipped);
         }
-        if figures.consumers.partitions.iter().any(|it| self.usual_misses.has_passed_newly(it)) {
+        if metrics.consumers.partitions.iter().any(|it| self.usual_misses.has_passed_newly(it)) {
             outcomes.insert(Outcome::Unprocessed);
         }
 

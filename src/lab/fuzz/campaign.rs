@@ -302,7 +302,7 @@ impl Campaign {
         }
 
         let variant = &scenario.variants[0];
-        let report = JudgedRun::with_figures(scenario, 0, outcome);
+        let report = JudgedRun::with_metrics(scenario, 0, outcome);
         let (failure, of_release) = match self.own {
             Some(_) => known::judge(scenario, &report, Class::Bug),
             None => (Failure::among(&report.checks.findings), Defects::NONE),

@@ -111,15 +111,15 @@ pub(crate) fn defects_do_the_harm(scenario: &Scenario, outcome: &RunOutcome) -> 
         return false;
     }
 
-    let report = JudgedRun::with_figures(scenario, 0, outcome);
-    let worst = HARMS.into_iter().find(|harm| report.figures.total(*harm).amount > 0);
+    let report = JudgedRun::with_metrics(scenario, 0, outcome);
+    let worst = HARMS.into_iter().find(|harm| report.metrics.total(*harm).amount > 0);
     let Some(worst) = worst else { return false };
 
     let mut without = scenario.clone();
     without.variants[0].cluster.defects = Defects::NONE;
     let outcome = run_one(&without, 0, outcome.seed, RunOptions::default());
     outcome.end == End::Complete
-        && JudgedRun::with_figures(&without, 0, &outcome).figures.total(worst).amount == 0
+        && JudgedRun::with_metrics(&without, 0, &outcome).metrics.total(worst).amount == 0
 }
 
 /// A run that has reached a decision, and a time soon after it did.

@@ -75,5 +75,5 @@ fn run_without(scenario: &Scenario, seed: u64, is_off: impl Fn(Defect) -> bool) 
     let mut changed = scenario.clone();
     let defects = &mut changed.variants[0].cluster.defects;
     *defects = defects.iter().filter(|defect| !is_off(*defect)).collect();
-    JudgedRun::with_figures(&changed, 0, &run_one(&changed, 0, seed, RunOptions::default()))
+    JudgedRun::with_metrics(&changed, 0, &run_one(&changed, 0, seed, RunOptions::default()))
 }

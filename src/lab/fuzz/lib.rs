@@ -6,7 +6,7 @@
 //! [`hunt`] searches for known defects. [`shrink`] reduces a failing scenario, which
 //! `faultline-search-report` writes as a file. [`coverage`] counts what the runs reached.
 //! [`features`] chooses what a scenario combines, and [`decisions`] where its variations begin.
-//! [`second_opinion`] checks the figures of every run. [`regression`] keeps old failures fixed.
+//! [`second_opinion`] checks the metrics of every run. [`regression`] keeps old failures fixed.
 //! A user's scenario first meets the [`incidents`], under a [`load`] that fits them.
 //! [`tested`] sums up what a user's scenario was put through, and [`known`] names its defects.
 //!

@@ -9,7 +9,7 @@ use faultline_scenario::{
     Comparison, Expectation, Fault, OnSendError, Rate, Reduction, Role, Scenario, Timeouts,
     Variant, Workload,
 };
-use faultline_verdict::Figure;
+use faultline_verdict::Metric;
 
 use crate::incidents::Played;
 use crate::reparsed;
@@ -23,15 +23,15 @@ const OUTLASTED_MAX: Duration = Duration::from_secs(600);
 /// The records per second of a producer that has no rate of its own.
 pub const PACE: u64 = 10;
 
-/// These figures grow with the load, whatever the faults are.
-const TOTALS: [Figure; 7] = [
-    Figure::Sent,
-    Figure::Acked,
-    Figure::Aborted,
-    Figure::Read,
-    Figure::Processed,
-    Figure::Compacted,
-    Figure::ReadFromFollowers,
+/// These metrics grow with the load, whatever the faults are.
+const TOTALS: [Metric; 7] = [
+    Metric::Sent,
+    Metric::Acked,
+    Metric::Aborted,
+    Metric::Read,
+    Metric::Processed,
+    Metric::Compacted,
+    Metric::ReadFromFollowers,
 ];
 
 /// The way from a large scenario to the copy on which it is searched, and back.
@@ -71,12 +71,12 @@ pub fn reduced(scenario: &Scenario) -> Option<Scenario> {
 
 /// Whether an expectation still means the same if the producers send for another time.
 pub fn holds_for_any_length(expected: &Expectation) -> bool {
-    let figure = expected.metric.parse::<Figure>().ok();
-    if figure == Some(Figure::Throughput) {
+    let metric = expected.metric.parse::<Metric>().ok();
+    if metric == Some(Metric::Throughput) {
         return matches!(expected.compare, Comparison::Gt | Comparison::Ge);
     }
 
-    let is_total = figure.is_some_and(|figure| TOTALS.contains(&figure));
+    let is_total = metric.is_some_and(|metric| TOTALS.contains(&metric));
     is_upper_limit(expected) && !is_total
 }
 
@@ -103,9 +103,9 @@ pub fn long_fault(variant: &Variant) -> Duration {
 /// Whether any setting could keep the expectations while this client is frozen or cut off. None
 /// can if they limit its waiting, and no other client can do its work.
 pub(crate) fn may_be_held_up(client: &Workload, variant: &Variant) -> bool {
-    use Figure::*;
+    use Metric::*;
 
-    let waits: &[Figure] = if client.load().is_some() {
+    let waits: &[Metric] = if client.load().is_some() {
         &[WriteOutage, LongestWriteOutage, Latency, ProcessingDelay, Failed, Throughput]
     } else {
         &[Stall, Stalled, ReadDelay, ProcessingDelay, Lag, CommittedLag, CommitOutage, Unowned]
@@ -121,13 +121,13 @@ pub(crate) fn may_be_held_up(client: &Workload, variant: &Variant) -> bool {
 
 /// The time that a standstill needs to exceed a limit.
 fn time_to_break(limit: &Expectation, variant: &Variant) -> Duration {
-    let figure = limit.metric.parse::<Figure>().ok();
-    if figure.is_some_and(Figure::is_time) {
+    let metric = limit.metric.parse::<Metric>().ok();
+    if metric.is_some_and(Metric::is_time) {
         return Duration::from_millis(limit.value);
     }
 
     let mut time = Duration::ZERO;
-    if figure == Some(Figure::Failed) {
+    if metric == Some(Metric::Failed) {
         let timeouts = variant.producers().map(|(.., config)| config.delivery_timeout);
         time = timeouts.max().unwrap_or_default();
     }

@@ -106,7 +106,7 @@ impl Regression {
             return Err(failure);
         }
 
-        let report = JudgedRun::with_figures(&self.scenario, 0, outcome);
+        let report = JudgedRun::with_metrics(&self.scenario, 0, outcome);
         if let Some(dispute) = second_opinion::check(&self.scenario.variants[0], outcome, &report) {
             return Err(dispute);
         }

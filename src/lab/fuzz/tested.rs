@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::incidents::Table;
 
-/// The faults and the expected figures of some runs. Their order does not matter.
+/// The faults and the expected metrics of some runs. Their order does not matter.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Tested {
     /// The runs in which a fault took effect. Slow messages alone do not count.

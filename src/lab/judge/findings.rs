@@ -203,7 +203,7 @@ pub enum Broken {
     /// The user's own claim: an expectation on a count or a time, or the check of a test.
     #[error("{0}")]
     Claim(String),
-    /// A figure of the report differs from its second opinion, which is a bug in Faultline.
+    /// A metric of the report differs from its second opinion, which is a bug in Faultline.
     #[error("second-opinion")]
     SecondOpinion,
     #[error("panicked")]
@@ -284,7 +284,7 @@ pub fn examine(outcome: &RunOutcome) -> Option<Failure> {
 pub fn examine_all(outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
     let failure = match &outcome.end {
         End::Panicked(message) => Failure::of(Broken::Panicked, place_of(message), message),
-        // Such a run has no figures, but the judge of the target has ruled on the reason.
+        // Such a run has no metrics, but the judge of the target has ruled on the reason.
         End::Unfinished(_) if outcome.state.is_target_unreadable() => {
             crate::Mark::TargetUnreadable.hit();
             return (Failure::among(&findings(outcome, &Anomalies::default())), Vec::new());

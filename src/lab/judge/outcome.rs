@@ -11,7 +11,7 @@ use faultline_timeline::Timeline;
 use faultline_timeline::retention::Subject as Events;
 use faultline_trace::Trace;
 use faultline_trace::history::History;
-use faultline_trace::outcome::{Contents, End, FiredFault, GroupFigures, LogFiles};
+use faultline_trace::outcome::{Contents, End, FiredFault, GroupMetrics, LogFiles};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use faultline_world::sim::{Frames, Hold, Place};
@@ -67,7 +67,7 @@ pub struct RunOutcome {
     /// The state of the cluster after the last event, with all suspensions.
     pub state: Arc<ClusterState>,
     /// The totals of all consumer groups, or `None` if there are no groups.
-    pub groups: Option<GroupFigures>,
+    pub groups: Option<GroupMetrics>,
     pub digest: u64,
     /// The start of the workloads, from which a scenario's times count.
     pub started_at: Time,

@@ -1,41 +1,41 @@
-//! The figures of a run. Every table has the same columns in the same units, and the other figures
+//! The metrics of a run. Every table has the same columns in the same units, and the other metrics
 //! stand beside it.
 
-use faultline_timeline::{Figure, seconds};
+use faultline_timeline::{Metric, seconds};
 
 use crate::{JudgedRun, Language, View};
 
-/// The English cell of a figure that a run cannot have, such as the latency with acks=0.
+/// The English cell of a metric that a run cannot have, such as the latency with acks=0.
 pub const NOT_MEASURED: &str = "n/a";
 
-/// One figure of a run.
+/// One metric of a run.
 pub struct Column {
     /// Its name in JSON.
     pub name: &'static str,
     /// Its name for people.
     pub title: &'static str,
     pub meaning: &'static str,
-    /// The figure counts harm to records or clients, so a report on many seeds says how often it
+    /// The metric counts harm to records or clients, so a report on many seeds says how often it
     /// happens.
     pub is_outcome: bool,
-    pub figure: fn(&JudgedRun) -> u64,
-    /// Formats the figure.
+    pub metric: fn(&JudgedRun) -> u64,
+    /// Formats the metric.
     pub text: fn(u64) -> String,
     pub(crate) place: Place,
 }
 
 #[derive(Clone, Copy)]
 pub(crate) enum Place {
-    /// The figure is a column of every table, which each topic has too.
+    /// The metric is a column of every table, which each topic has too.
     Table,
-    /// The figure stands beside the table if it is above zero.
+    /// The metric stands beside the table if it is above zero.
     Beside,
-    /// The figure is a part of another one, so only the longest reports show it.
+    /// The metric is a part of another one, so only the longest reports show it.
     Part,
 }
 
 impl Column {
-    /// All figures, those of the table first.
+    /// All metrics, those of the table first.
     pub fn all() -> &'static [Column] {
         COLUMNS
     }
@@ -58,7 +58,7 @@ impl Column {
         language.listed(list, &self.name.replace(' ', "-"))
     }
 
-    /// Whether the figure is a part of another one, as `unknown` is of `sent`.
+    /// Whether the metric is a part of another one, as `unknown` is of `sent`.
     pub fn is_part(&self) -> bool {
         matches!(self.place, Place::Part)
     }
@@ -68,26 +68,26 @@ impl Column {
 pub(crate) fn cells(run: &JudgedRun, language: Language) -> Vec<String> {
     Column::of_table()
         .map(|column| match run.measured(column.name) {
-            Some(_) => (column.text)((column.figure)(run)),
+            Some(_) => (column.text)((column.metric)(run)),
             None => language.plain("not-measured"),
         })
         .collect()
 }
 
-/// The figures above zero that are not in the table, each with its text.
-pub(crate) fn other_figures(run: &JudgedRun) -> impl Iterator<Item = (&'static Column, String)> {
+/// The metrics above zero that are not in the table, each with its text.
+pub(crate) fn other_metrics(run: &JudgedRun) -> impl Iterator<Item = (&'static Column, String)> {
     let others = COLUMNS.iter().filter(|column| !matches!(column.place, Place::Table));
     others
-        .filter(|column| (column.figure)(run) > 0)
-        .map(|column| (column, (column.text)((column.figure)(run))))
+        .filter(|column| (column.metric)(run) > 0)
+        .map(|column| (column, (column.text)((column.metric)(run))))
 }
 
 /// The cells of one topic in the table.
 pub(crate) fn topic_cells(run: &JudgedRun, topic: &str, language: Language) -> Vec<String> {
     let mut cells = Vec::new();
     for column in Column::of_table() {
-        let figure = column.name.parse().expect("each column of the table is a figure");
-        let value = run.figures.get_in(View::topic(topic), figure);
+        let metric = column.name.parse().expect("each column of the table is a metric");
+        let value = run.metrics.get_in(View::topic(topic), metric);
         cells.push(value.map_or_else(|| language.plain("not-measured"), column.text));
     }
     cells
@@ -95,7 +95,7 @@ pub(crate) fn topic_cells(run: &JudgedRun, topic: &str, language: Language) -> V
 
 /// The topics that have a row of their own, the worst first. An only topic has none.
 pub(crate) fn topic_rows(run: &JudgedRun) -> Vec<&str> {
-    let mut topics: Vec<&str> = run.figures.topics.keys().map(String::as_str).collect();
+    let mut topics: Vec<&str> = run.metrics.topics.keys().map(String::as_str).collect();
     if topics.len() == 1 {
         return Vec::new();
     }
@@ -108,22 +108,22 @@ pub(crate) fn topic_rows(run: &JudgedRun) -> Vec<&str> {
 
 /// The harm to a topic, in the order in which it matters.
 pub(crate) fn topic_harm(run: &JudgedRun, topic: &str) -> [u64; 6] {
-    let figures = &run.figures;
+    let metrics = &run.metrics;
     let view = View::topic(topic);
     [
-        figures.topics[topic].counts.lost_or_unreadable,
-        figures.shown_in(view, Figure::Skipped),
-        figures.shown_in(view, Figure::Unprocessed),
-        figures.shown_in(view, Figure::Repeated),
-        figures.shown_in(view, Figure::Failed),
-        figures.shown_in(view, Figure::WriteOutage),
+        metrics.topics[topic].counts.lost_or_unreadable,
+        metrics.shown_in(view, Metric::Skipped),
+        metrics.shown_in(view, Metric::Unprocessed),
+        metrics.shown_in(view, Metric::Repeated),
+        metrics.shown_in(view, Metric::Failed),
+        metrics.shown_in(view, Metric::WriteOutage),
     ]
 }
 
 const fn harm(
     name: &'static str,
     place: Place,
-    figure: fn(&JudgedRun) -> u64,
+    metric: fn(&JudgedRun) -> u64,
     meaning: &'static str,
 ) -> Column {
     Column {
@@ -131,7 +131,7 @@ const fn harm(
         title: name,
         meaning,
         is_outcome: true,
-        figure,
+        metric,
         text: |count| count.to_string(),
         place,
     }
@@ -140,48 +140,48 @@ const fn harm(
 const fn count(
     name: &'static str,
     place: Place,
-    figure: fn(&JudgedRun) -> u64,
+    metric: fn(&JudgedRun) -> u64,
     meaning: &'static str,
 ) -> Column {
-    Column { is_outcome: false, ..harm(name, place, figure, meaning) }
+    Column { is_outcome: false, ..harm(name, place, metric, meaning) }
 }
 
 const fn time(
     name: &'static str,
     place: Place,
-    figure: fn(&JudgedRun) -> u64,
+    metric: fn(&JudgedRun) -> u64,
     meaning: &'static str,
 ) -> Column {
-    Column { text: seconds, ..count(name, place, figure, meaning) }
+    Column { text: seconds, ..count(name, place, metric, meaning) }
 }
 
 const COLUMNS: &[Column] = {
     use Place::{Beside, Part, Table};
     &[
-        count("sent", Table, |run| run.figures.counts.sent, "records that producers sent"),
+        count("sent", Table, |run| run.metrics.counts.sent, "records that producers sent"),
         harm(
             "lost",
             Table,
-            |run| run.figures.shown(Figure::Lost),
+            |run| run.metrics.shown(Metric::Lost),
             "records that were acknowledged or sent with acks=0, and that no longer exist although \
              nobody deleted them",
         ),
         harm(
             "skipped",
             Table,
-            |run| run.figures.shown(Figure::Skipped),
+            |run| run.metrics.shown(Metric::Skipped),
             "records that a consumer group moved past, and that no member processed",
         ),
         harm(
             "duplicated",
             Table,
-            |run| run.figures.shown(Figure::Duplicated),
+            |run| run.metrics.shown(Metric::Duplicated),
             "records that are in the log more than once",
         ),
         harm(
             "failed",
             Table,
-            |run| run.figures.shown(Figure::Failed),
+            |run| run.metrics.shown(Metric::Failed),
             "records whose send failed, or that are unconfirmed",
         ),
         Column {
@@ -189,7 +189,7 @@ const COLUMNS: &[Column] = {
             ..time(
                 "write-outage",
                 Table,
-                |run| run.figures.shown(Figure::WriteOutage),
+                |run| run.metrics.shown(Metric::WriteOutage),
                 "the waits above 1 s from a wish to send to the next acknowledgement, added up \
                  for the worst partition",
             )
@@ -197,13 +197,13 @@ const COLUMNS: &[Column] = {
         time(
             "stall",
             Table,
-            |run| run.figures.shown(Figure::Stall),
+            |run| run.metrics.shown(Metric::Stall),
             "the longest time in which a group had records waiting and finished none",
         ),
         time(
             "latency",
             Table,
-            |run| run.figures.produce_latency_ms.map_or(0, |latency| latency.p99.ceil() as u64),
+            |run| run.metrics.produce_latency_ms.map_or(0, |latency| latency.p99.ceil() as u64),
             "99 of 100 acknowledgements came within this time",
         ),
         Column {
@@ -211,7 +211,7 @@ const COLUMNS: &[Column] = {
             ..count(
                 "acked",
                 Beside,
-                |run| run.figures.counts.acked,
+                |run| run.metrics.counts.acked,
                 "records that were acknowledged",
             )
         },
@@ -220,74 +220,74 @@ const COLUMNS: &[Column] = {
             ..harm(
                 "unreadable-records",
                 Beside,
-                |run| run.figures.counts.unreadable,
+                |run| run.metrics.counts.unreadable,
                 "records that may be lost, in partitions that could not be read to their end",
             )
         },
         harm(
             "deleted",
             Beside,
-            |run| run.figures.counts.deleted,
+            |run| run.metrics.counts.deleted,
             "written records that retention or a client deleted",
         ),
         harm(
             "unconfirmed",
             Beside,
-            |run| run.figures.counts.unconfirmed,
+            |run| run.metrics.counts.unconfirmed,
             "records that are not in the log, and whose send timed out or never ended",
         ),
         harm(
             "written without an acknowledgement",
             Beside,
-            |run| run.figures.counts.written_unacknowledged,
+            |run| run.metrics.counts.written_unacknowledged,
             "records that are in the log, although their send timed out or never ended",
         ),
         harm(
             "missing",
             Part,
-            |run| run.figures.counts.sent_and_missing,
+            |run| run.metrics.counts.sent_and_missing,
             "records without a certain outcome that are not in the log",
         ),
         harm(
             "aborted",
             Beside,
-            |run| run.figures.counts.aborted,
+            |run| run.metrics.counts.aborted,
             "records of transactions that their application aborted",
         ),
         count(
             "unknown",
             Part,
-            |run| run.figures.counts.unknown,
+            |run| run.metrics.counts.unknown,
             "records without a certain outcome: acks=0, or a timeout",
         ),
         count(
             "processed",
             Beside,
-            |run| run.figures.shown(Figure::Processed),
+            |run| run.metrics.shown(Metric::Processed),
             "records that groups processed",
         ),
         harm(
             "unprocessed",
             Beside,
-            |run| run.figures.shown(Figure::Unprocessed),
+            |run| run.metrics.shown(Metric::Unprocessed),
             "written records in the log that a group has neither processed nor skipped",
         ),
         harm(
             "exhausted",
             Beside,
-            |run| run.figures.shown(Figure::Exhausted),
+            |run| run.metrics.shown(Metric::Exhausted),
             "records that a share group gave up after their last delivery",
         ),
         harm(
             "dead-lettered",
             Beside,
-            |run| run.figures.shown(Figure::DeadLettered),
+            |run| run.metrics.shown(Metric::DeadLettered),
             "records that a group moved to its dead letter topic",
         ),
         count(
             "lag",
             Beside,
-            |run| run.figures.shown(Figure::Lag),
+            |run| run.metrics.shown(Metric::Lag),
             "the most records that waited for one group in one partition",
         ),
         Column {
@@ -295,7 +295,7 @@ const COLUMNS: &[Column] = {
             ..count(
                 "committed-lag",
                 Beside,
-                |run| run.figures.shown(Figure::CommittedLag),
+                |run| run.metrics.shown(Metric::CommittedLag),
                 "the highest lag that kafka-consumer-groups.sh would have shown for a partition",
             )
         },
@@ -304,7 +304,7 @@ const COLUMNS: &[Column] = {
             ..harm(
                 "final-lag",
                 Beside,
-                |run| run.figures.shown(Figure::FinalLag),
+                |run| run.metrics.shown(Metric::FinalLag),
                 "the lag that kafka-consumer-groups.sh shows at the end, with markers",
             )
         },
@@ -313,14 +313,14 @@ const COLUMNS: &[Column] = {
             ..count(
                 "failed-commits",
                 Beside,
-                |run| run.figures.shown(Figure::FailedCommits),
+                |run| run.metrics.shown(Metric::FailedCommits),
                 "offset commits that ended with an error",
             )
         },
         time(
             "rebalancing",
             Beside,
-            |run| run.figures.shown(Figure::Rebalancing),
+            |run| run.metrics.shown(Metric::Rebalancing),
             "the time in which some member of a group waited for a rebalance to end",
         ),
         Column {
@@ -328,75 +328,75 @@ const COLUMNS: &[Column] = {
             ..time(
                 "processing-delay",
                 Beside,
-                |run| run.figures.shown(Figure::ProcessingDelay),
+                |run| run.metrics.shown(Metric::ProcessingDelay),
                 "the longest time from the send of a record until a group had processed it",
             )
         },
         harm(
             "reprocessed",
             Beside,
-            |run| run.figures.shown(Figure::Reprocessed),
+            |run| run.metrics.shown(Metric::Reprocessed),
             "records that a group processed again",
         ),
         harm(
             "out of order",
             Beside,
-            |run| run.figures.shown(Figure::OutOfOrder),
+            |run| run.metrics.shown(Metric::OutOfOrder),
             "records that a group processed after a newer one of the same key",
         ),
         count(
             "overtaken",
             Beside,
-            |run| run.figures.shown(Figure::Overtaken),
+            |run| run.metrics.shown(Metric::Overtaken),
             "records that a group processed after a later one of their producer, with another key \
              or none",
         ),
         harm(
             "mirror-missing",
             Beside,
-            |run| run.figures.shown(Figure::MirrorMissing),
+            |run| run.metrics.shown(Metric::MirrorMissing),
             "written records that the target lacks",
         ),
         harm(
             "mirror-duplicated",
             Beside,
-            |run| run.figures.shown(Figure::MirrorDuplicated),
+            |run| run.metrics.shown(Metric::MirrorDuplicated),
             "records copied twice",
         ),
         harm(
             "mirror-aborted",
             Beside,
-            |run| run.figures.shown(Figure::MirrorAborted),
+            |run| run.metrics.shown(Metric::MirrorAborted),
             "aborted records on the target",
         ),
         harm(
             "mirror-extra",
             Beside,
-            |run| run.figures.shown(Figure::MirrorExtra),
+            |run| run.metrics.shown(Metric::MirrorExtra),
             "records that only the target has",
         ),
         count(
             "pauses",
             Beside,
-            |run| run.figures.pauses.count,
+            |run| run.metrics.pauses.count,
             "the number of pauses that add up to the write outage",
         ),
         time(
             "no owner",
             Beside,
-            |run| run.figures.shown(Figure::Unowned),
+            |run| run.metrics.shown(Metric::Unowned),
             "the time in which partitions of a group had no owner, added up",
         ),
         time(
             "read delay",
             Beside,
-            |run| run.figures.shown(Figure::ReadDelay),
+            |run| run.metrics.shown(Metric::ReadDelay),
             "the longest time until a consumer had read an acknowledged record",
         ),
         time(
             "under-replicated",
             Beside,
-            |run| run.figures.shown(Figure::UnderReplicated),
+            |run| run.metrics.shown(Metric::UnderReplicated),
             "the time in which a partition had fewer in-sync replicas than replicas",
         ),
     ]

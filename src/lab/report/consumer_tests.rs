@@ -33,16 +33,16 @@ fn run(topic: &str, members: &[&str], rest: &str) -> (JudgedRun, RunOutcome) {
     (JudgedRun::of(&scenario, 0, &outcome), outcome)
 }
 
-fn figures<const N: usize>(report: &JudgedRun, metrics: [&str; N]) -> [u64; N] {
+fn metrics<const N: usize>(report: &JudgedRun, metrics: [&str; N]) -> [u64; N] {
     metrics.map(|metric| report.metric(metric))
 }
 
 #[test]
 fn a_group_that_keeps_up_is_clear() {
     let (report, _) = run(ORDERS, &[r#"commit = "after""#], "");
-    assert_eq!(figures(&report, ["processed", "unprocessed", "overtaken"]), [40, 0, 0]);
+    assert_eq!(metrics(&report, ["processed", "unprocessed", "overtaken"]), [40, 0, 0]);
     // Two records arrive each second of the first rebalance.
-    assert!((6..=8).contains(&report.metric("lag")), "{:?}", report.figures.consumers);
+    assert!((6..=8).contains(&report.metric("lag")), "{:?}", report.metrics.consumers);
     assert_eq!(headline(&report), "nothing lost");
     assert!(all_clear(&report).contains("Every group processed"));
     assert!(!all_clear(&run(ORDERS, &[], "").0).contains("group"));
@@ -51,10 +51,10 @@ fn a_group_that_keeps_up_is_clear() {
 #[test]
 fn records_after_the_last_member_are_unprocessed() {
     let (report, _) = run(ORDERS, &[r#"commit = "after", end = "stop", end-at = "9800ms""#], "");
-    assert_eq!(figures(&report, ["processed", "skipped", "unprocessed", "lag"]), [20, 0, 20, 20]);
+    assert_eq!(metrics(&report, ["processed", "skipped", "unprocessed", "lag"]), [20, 0, 20, 20]);
     assert_eq!(headline(&report), "20 records never processed");
     assert_eq!(
-        report.figures.get_in(crate::View::topic("orders"), crate::Figure::Unprocessed),
+        report.metrics.get_in(crate::View::topic("orders"), crate::Metric::Unprocessed),
         Some(20)
     );
 }
@@ -62,9 +62,9 @@ fn records_after_the_last_member_are_unprocessed() {
 #[test]
 fn records_that_latest_passes_over_are_skipped_even_without_a_commit() {
     let (early, _) = run(ORDERS, &[r#"commit = "after", start = "6800ms", config = {}"#], "");
-    assert_eq!(figures(&early, ["processed", "skipped", "unprocessed"]), [20, 20, 0]);
+    assert_eq!(metrics(&early, ["processed", "skipped", "unprocessed"]), [20, 20, 0]);
     let (late, _) = run(ORDERS, &[r#"commit = "after", start = "30s", config = {}"#], "");
-    assert_eq!(figures(&late, ["processed", "skipped", "unprocessed", "lag"]), [0, 40, 0, 0]);
+    assert_eq!(metrics(&late, ["processed", "skipped", "unprocessed", "lag"]), [0, 40, 0, 0]);
 }
 
 #[test]
@@ -72,16 +72,16 @@ fn deleted_records_are_not_unprocessed() {
     let deletion = r#"fault = [{ at = "25s", do = "delete-records", target = "orders-0", before-offset = 30 }]"#;
     let (report, _) =
         run(ORDERS, &[r#"commit = "after", end = "stop", end-at = "9800ms""#], deletion);
-    assert_eq!(figures(&report, ["processed", "deleted", "unprocessed"]), [20, 30, 10]);
+    assert_eq!(metrics(&report, ["processed", "deleted", "unprocessed"]), [20, 30, 10]);
 }
 
 #[test]
 fn the_wait_before_a_group_starts_is_a_delay_and_is_not_late() {
     let (report, _) = run(ORDERS, &[r#"start = "60s""#], "");
     assert!(
-        report.metric("processing-delay") > 60_000 && report.figures.consumers.latest().is_none(),
+        report.metric("processing-delay") > 60_000 && report.metrics.consumers.latest().is_none(),
         "{:?}",
-        report.figures.consumers
+        report.metrics.consumers
     );
 }
 
@@ -91,7 +91,7 @@ fn a_run_waits_for_a_slow_group_or_says_that_it_did_not() {
     let (waited, _) = run(ORDERS, &[slow], "");
     assert_eq!(headline(&waited), "group app up to 303 s behind, nothing lost");
     let (late, _) = run(ORDERS, &[r#"processing = "5s""#], r#"duration = "25s""#);
-    assert_eq!(figures(&late, ["processed", "unprocessed"]), [40, 0]);
+    assert_eq!(metrics(&late, ["processed", "unprocessed"]), [40, 0]);
     let (cut, _) = run(ORDERS, &[r#"processing = "200s", start = "22s""#], r#"duration = "25s""#);
     assert!(
         headline(&cut).ends_with("records not yet processed when the run ended"),
@@ -202,9 +202,9 @@ fn each_reaction_to_an_outage_has_its_own_count() {
         (r#"on-error = "dead-letter", dead-letters = "dead""#, [32, 0, 8]),
     ] {
         let (report, _) = run(ORDERS, &[&format!(r#"commit = "after", {keys}"#)], OUTAGE);
-        assert_eq!(figures(&report, ["processed", "skipped", "dead-lettered"]), expected, "{keys}");
+        assert_eq!(metrics(&report, ["processed", "skipped", "dead-lettered"]), expected, "{keys}");
         assert_eq!(
-            (report.figures.counts.unprocessed, report.checks.findings.len()),
+            (report.metrics.counts.unprocessed, report.checks.findings.len()),
             (0, 0),
             "{keys}"
         );
@@ -215,9 +215,9 @@ fn each_reaction_to_an_outage_has_its_own_count() {
 fn a_retry_topic_survives_a_crash_and_needs_a_member() {
     let member = r#"commit = "after", on-error = "retry-topic", backoff = "30s", end = "crash", end-at = "25s""#;
     let (report, _) = run(ORDERS, &[member], OUTAGE);
-    assert_eq!(figures(&report, ["processed", "skipped", "unprocessed"]), [32, 0, 8]);
+    assert_eq!(metrics(&report, ["processed", "skipped", "unprocessed"]), [32, 0, 8]);
     let restarted = run(ORDERS, &[&format!(r#"{member}, back-after = "1s""#)], OUTAGE);
-    assert_eq!(figures(&restarted.0, ["processed", "skipped", "unprocessed"]), [40, 0, 0]);
+    assert_eq!(metrics(&restarted.0, ["processed", "skipped", "unprocessed"]), [40, 0, 0]);
     tells(restarted, Harm::Late, &["cause processing-failed retry-topic"]);
 }
 
@@ -261,7 +261,7 @@ fn a_resend_of_records_that_were_never_written_repeats_none() {
         .replace("\"ignore\"", "\"resend\"");
     let scenario = faultline_scenario::parse("test", "", &text).expect("it is valid");
     let report = JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
-    assert_eq!(figures(&report, ["acked", "gone", "failed", "duplicate"]), [600, 0, 0, 0]);
+    assert_eq!(metrics(&report, ["acked", "gone", "failed", "duplicate"]), [600, 0, 0, 0]);
     assert!(report.stories.iter().all(|it| !it.is(Harm::Duplicated) && !it.is(Harm::Reprocessed)));
 }
 

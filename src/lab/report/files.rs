@@ -20,7 +20,7 @@ use crate::page::{Neighbours, Origin, Packing};
 use crate::phrases::{ruling_text, spaced};
 use crate::player::{self, Tab, in_all_languages};
 use crate::shown::Shown;
-use crate::{Answer, Figure, JudgedRun, Language, Report, Sample};
+use crate::{Answer, JudgedRun, Language, Metric, Report, Sample};
 
 /// The neighbours of a report that no other page lists.
 pub const UNLISTED: Neighbours = Neighbours::beside("incident.svg");
@@ -230,8 +230,8 @@ fn views(
 ) -> io::Result<Vec<View>> {
     let leading = told(detailed);
     let asked = match leading.question {
-        Some(question) => question.metric.parse::<Figure>().ok(),
-        None => leading.harms.first().and_then(|harm| harm.kind.figure()),
+        Some(question) => question.metric.parse::<Metric>().ok(),
+        None => leading.harms.first().and_then(|harm| harm.kind.metric()),
     };
     let answer = Answer::of(all, Language::English);
     let marker = |(ms, is_harm)| Marker { at: Duration::from_millis(ms), is_harm };
@@ -297,7 +297,7 @@ fn save_lines(
 /// Charts what each variant of a scenario has lost, over all its seeds.
 fn compare(runs: &[JudgedRun], language: Language) -> Picture {
     let samples: Vec<Sample> = runs.iter().map(|run| Sample::in_language(run, language)).collect();
-    let fields = json!({ "name": runs[0].scenario, "has_mirror": runs[0].figures.has_mirror });
+    let fields = json!({ "name": runs[0].scenario, "has_mirror": runs[0].metrics.has_mirror });
     let name = language.say("chart-scenario", fields);
     chart::of_runs(&name, runs[0].assumed.get(language), &samples, language)
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::answer::names_among;
 use crate::headline::{has_lag_of_markers, has_right_result, title, value_of};
 use crate::mirror::mirror_sentence;
-use crate::{Expectations, Figure, Harm, JudgedRun, Language, Mode, Occurrence, Total, Verdict};
+use crate::{Expectations, Harm, JudgedRun, Language, Metric, Mode, Occurrence, Total, Verdict};
 
 /// The most clients that a sentence names. The JSON has all.
 const CLIENTS_MAX: usize = 3;
@@ -21,7 +21,7 @@ pub(crate) fn page_title(run: &JudgedRun, all: &[JudgedRun], language: Language)
     // The page has the verdict beside its title, and the mode below it.
     let harm = match run.answered().next() {
         Some(first) if run.harm_to_result().is_none() => {
-            harm_sentence(run, run.figures.total(first.harm), name, language)
+            harm_sentence(run, run.metrics.total(first.harm), name, language)
         }
         _ => first_line(run, name, language),
     };
@@ -57,9 +57,9 @@ fn opening_line(
         // The title also names the metric that refutes a claim, and records that were deleted
         // on purpose.
         _ if language == Language::English => title(all),
-        Verdict::AsExpected if run.figures.counts.deleted > 0 => language.say(
+        Verdict::AsExpected if run.metrics.counts.deleted > 0 => language.say(
             "harmed",
-            json!({ "harm": "deleted", "amount": run.figures.counts.deleted, "variant": null }),
+            json!({ "harm": "deleted", "amount": run.metrics.counts.deleted, "variant": null }),
         ),
         Verdict::AsExpected => language.say("harmed", json!({ "harm": "none", "variant": null })),
         verdict => {
@@ -96,7 +96,7 @@ fn met_expectations(run: &JudgedRun, language: Language) -> Option<String> {
 /// The harm of the first mode, without the mode's name.
 pub(crate) fn harm_of_first_mode(run: &JudgedRun, language: Language) -> Option<String> {
     let first = run.answered().next()?;
-    let total = run.figures.total(first.harm);
+    let total = run.metrics.total(first.harm);
     let amount = if first.harm.is_time() { total.amount } else { first.amount };
     harm_sentence(run, Total { amount, ..total }, None, language)
 }
@@ -104,7 +104,7 @@ pub(crate) fn harm_of_first_mode(run: &JudgedRun, language: Language) -> Option<
 /// A lag of markers harms nobody, so it has no mode that could answer a question about it.
 pub(crate) fn why_lag_stays(run: &JudgedRun, language: Language) -> Option<String> {
     let Harm::Beyond(bound) = run.first_occurrence()?.harm else { return None };
-    if bound.figure != Figure::FinalLag || !has_lag_of_markers(run) {
+    if bound.metric != Metric::FinalLag || !has_lag_of_markers(run) {
         return None;
     }
     Some(language.say("lag-of-markers", json!({})))
@@ -124,7 +124,7 @@ pub(crate) fn first_line(
         (Some(first), _) => return mode_line(run, first, variant, language),
         // A run on Apache Kafka with a faulty disk has no modes.
         (None, Some(first)) => return harm_sentence(run, *first, variant, language),
-        _ if run.figures.failover.is_some() => {
+        _ if run.metrics.failover.is_some() => {
             return mirror_sentence(
                 run,
                 Total { kind: Harm::MirrorMissing, amount: 0, cluster: Side::Target },
@@ -132,7 +132,7 @@ pub(crate) fn first_line(
                 language,
             );
         }
-        _ if run.figures.counts.sent == 0 => ("unsent", 0),
+        _ if run.metrics.counts.sent == 0 => ("unsent", 0),
         _ if run.checks.has_rewound() => ("rewound", 0),
         _ => return None,
     };
@@ -147,7 +147,7 @@ fn mode_line(
     language: Language,
 ) -> Option<String> {
     // The first line of a wait has its whole length.
-    let total = run.figures.total(occurrence.harm);
+    let total = run.metrics.total(occurrence.harm);
     let is_wait = occurrence.harm.is_time();
     let whole = if is_wait { total.amount } else { occurrence.amount };
     let mut sentence = harm_sentence(run, Total { amount: whole, ..total }, variant, language)?;
@@ -195,30 +195,30 @@ fn harm_sentence(
         return mirror_sentence(run, total, variant, language);
     }
     if let Harm::Beyond(bound) = kind {
-        let value = value_of(run, bound.view, bound.figure)?;
-        let fields = json!({ "figure": bound.figure.name(), "value": value, "variant": variant });
-        return Some(language.say("figure-is", fields));
+        let value = value_of(run, bound.view, bound.metric)?;
+        let fields = json!({ "metric": bound.metric.name(), "value": value, "variant": variant });
+        return Some(language.say("metric-is", fields));
     }
 
-    let acked = run.figures.counts.acked_and_gone;
+    let acked = run.metrics.counts.acked_and_gone;
     let (name, amount) = match kind {
         Harm::Rule(rule, _) if rule.is_loss() && acked > 0 => {
-            let has_one_mode = amount == run.figures.total(kind).amount;
+            let has_one_mode = amount == run.metrics.total(kind).amount;
             ("lost-acked", if has_one_mode { acked } else { amount })
         }
-        Harm::Lost if run.figures.counts.lost_or_unreadable == acked => ("lost-acked", amount),
-        Harm::Unprocessed if run.figures.consumers.is_cut_short() => ("behind", amount),
+        Harm::Lost if run.metrics.counts.lost_or_unreadable == acked => ("lost-acked", amount),
+        Harm::Unprocessed if run.metrics.consumers.is_cut_short() => ("behind", amount),
         Harm::Late
-            if run.figures.consumers.latest().is_some_and(|(_, wait)| wait.is_of_producer()) =>
+            if run.metrics.consumers.latest().is_some_and(|(_, wait)| wait.is_of_producer()) =>
         {
             ("written-late", amount)
         }
         Harm::WriteOutage
-            if run.figures.pauses.count > 1 && amount == run.figures.shown(Figure::WriteOutage) =>
+            if run.metrics.pauses.count > 1 && amount == run.metrics.shown(Metric::WriteOutage) =>
         {
             ("pauses", amount)
         }
-        Harm::Failed if run.figures.counts.unconfirmed > 0 => ("unconfirmed", amount),
+        Harm::Failed if run.metrics.counts.unconfirmed > 0 => ("unconfirmed", amount),
         Harm::Rule(rule, _) if !rule.is_loss() => (kind.stated(), amount),
         _ => (kind.name(), amount),
     };
@@ -234,25 +234,25 @@ pub(crate) fn harmed(
     language: Language,
 ) -> String {
     let group = if harm == Harm::Stall.name() {
-        run.figures.consumers.stalled().map(|stall| &stall.group)
+        run.metrics.consumers.stalled().map(|stall| &stall.group)
     } else {
-        run.figures.consumers.latest().map(|(reading, _)| &reading.group)
+        run.metrics.consumers.latest().map(|(reading, _)| &reading.group)
     };
     let stop = if harm == Harm::Hung.name() { Harm::Hung } else { Harm::FatalError };
 
     let fields = json!({
-        "harm": harm, "amount": amount, "sent": run.figures.counts.sent,
+        "harm": harm, "amount": amount, "sent": run.metrics.counts.sent,
         "client": stopped(run, stop),
-        "acked": run.figures.counts.acked,
-        "group": group, "variant": variant, "pauses": run.figures.pauses.count,
-        "longest": run.figures.pauses.longest_ms, "lag": run.figures.get(Figure::CommittedLag),
+        "acked": run.metrics.counts.acked,
+        "group": group, "variant": variant, "pauses": run.metrics.pauses.count,
+        "longest": run.metrics.pauses.longest_ms, "lag": run.metrics.get(Metric::CommittedLag),
     });
     language.say("harmed", fields)
 }
 
 /// The clients that have died, or those that hang.
 pub(crate) fn stopped(run: &JudgedRun, kind: Harm) -> String {
-    let own = run.figures.stopped_clients.iter().filter(|(harm, _)| *harm == kind);
+    let own = run.metrics.stopped_clients.iter().filter(|(harm, _)| *harm == kind);
     let mut clients = Vec::from_iter(own.map(|(_, client)| client.as_str()));
     if clients.len() > CLIENTS_MAX {
         clients.truncate(CLIENTS_MAX);

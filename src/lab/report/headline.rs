@@ -3,7 +3,7 @@
 
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Class, Damage, Finding, Ruling};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_verdict::kind_of_defect;
 use itertools::Itertools as _;
 use serde_json::json;
@@ -95,7 +95,7 @@ fn result_of_failure(run: &JudgedRun) -> String {
 fn is_in_result(run: &JudgedRun, expectation: &ExpectationReport) -> bool {
     let first = run.harms.first();
     if let Some(Total { kind: Harm::Beyond(bound), .. }) = first
-        && expectation.figure == Some(bound.figure)
+        && expectation.metric == Some(bound.metric)
     {
         return true;
     }
@@ -108,34 +108,34 @@ fn is_in_result(run: &JudgedRun, expectation: &ExpectationReport) -> bool {
         Some(Harm::Rule(..)) => false,
         Some(Harm::Reordered | Harm::Aborted | Harm::Deleted) => is_first,
         Some(harm) if harm.is_time() => is_first,
-        Some(harm) => expectation.figure != Some(Figure::Rpo) && run.figures.total(harm).amount > 0,
-        None => matches!(expectation.figure, Some(Figure::Redundant | Figure::WrongResults)),
+        Some(harm) => expectation.metric != Some(Metric::Rpo) && run.metrics.total(harm).amount > 0,
+        None => matches!(expectation.metric, Some(Metric::Redundant | Metric::WrongResults)),
     }
 }
 
-/// The value of a figure in the unit of the tables, if it was measured.
-pub(crate) fn value_of(run: &JudgedRun, view: View, figure: Figure) -> Option<String> {
-    let value = run.figures.get_in(view, figure)?;
-    Some(if figure.is_time() { faultline_timeline::seconds(value) } else { value.to_string() })
+/// The value of a metric in the unit of the tables, if it was measured.
+pub(crate) fn value_of(run: &JudgedRun, view: View, metric: Metric) -> Option<String> {
+    let value = run.metrics.get_in(view, metric)?;
+    Some(if metric.is_time() { faultline_timeline::seconds(value) } else { value.to_string() })
 }
 
 /// `latency is 0.031s`
-fn figure_text(run: &JudgedRun, view: View, figure: Figure) -> Option<String> {
-    let value = value_of(run, view, figure)?;
+fn metric_text(run: &JudgedRun, view: View, metric: Metric) -> Option<String> {
+    let value = value_of(run, view, metric)?;
     Some(match view {
-        View::Topic(topic) => format!("{} in topic {topic} is {value}", figure.name()),
-        View::Cluster(_) => format!("{} is {value}", figure.name()),
+        View::Topic(topic) => format!("{} in topic {topic} is {value}", metric.name()),
+        View::Cluster(_) => format!("{} is {value}", metric.name()),
     })
 }
 
-/// The figure in which the variants differ, if no kind of harm would show it.
-fn compared_figure(run: &JudgedRun) -> Option<String> {
+/// The metric in which the variants differ, if no kind of harm would show it.
+fn compared_metric(run: &JudgedRun) -> Option<String> {
     let question = run.question.filter(|asked| asked.harm.is_none() && !asked.has_failed)?;
-    let figure: Figure = question.metric.parse().ok()?;
-    if Harm::of(figure).is_some() || !run.applications.is_empty() {
+    let metric: Metric = question.metric.parse().ok()?;
+    if Harm::of(metric).is_some() || !run.applications.is_empty() {
         return None;
     }
-    figure_text(run, View::SOURCE, figure)
+    metric_text(run, View::SOURCE, metric)
 }
 
 /// The reason why the run failed, in a word or two.
@@ -155,7 +155,7 @@ pub(crate) fn failure_of(run: &JudgedRun) -> Option<String> {
         }
         Verdict::Unexpected => {
             let defect = run.conclusion.unexpected_defect().map(|found| &found.ruling);
-            match defect.or(run.figures.loss.as_ref()) {
+            match defect.or(run.metrics.loss.as_ref()) {
                 Some(Ruling::Bug(_)) if run.checks.bug == Bug::Certain => "bug",
                 Some(Ruling::Bug(_)) => "invariant violated",
                 Some(ruling @ Ruling::KnownDefect(_)) => kind_of_defect(ruling),
@@ -169,27 +169,27 @@ pub(crate) fn failure_of(run: &JudgedRun) -> Option<String> {
 /// Whether the results of its programs are as without faults, and no loss matters more than
 /// that.
 pub(crate) fn has_right_result(run: &JudgedRun) -> bool {
-    run.figures.get(Figure::WrongResults) == Some(0)
+    run.metrics.get(Metric::WrongResults) == Some(0)
         && run.conclusion.verdict == Verdict::AsExpected
-        && run.figures.counts.lost_or_unreadable + run.figures.shown(Figure::Skipped) == 0
+        && run.metrics.counts.lost_or_unreadable + run.metrics.shown(Metric::Skipped) == 0
 }
 
 /// Whether nothing happened to the data that a user would mind.
 pub fn is_harmless(run: &JudgedRun) -> bool {
     run.conclusion.verdict == Verdict::AsExpected
         && harm_of(run).is_none()
-        && run.figures.shown(Figure::WrongResults) == 0
-        && run.figures.stopped_clients.is_empty()
+        && run.metrics.shown(Metric::WrongResults) == 0
+        && run.metrics.stopped_clients.is_empty()
         && run.conclusion.broken_rule.is_none()
-        && run.figures.total(Harm::TOMBSTONE_MISSED).amount == 0
-        && run.figures.consumers.stalled().is_none()
+        && run.metrics.total(Harm::TOMBSTONE_MISSED).amount == 0
+        && run.metrics.consumers.stalled().is_none()
 }
 
 /// Whether a lag stays although the groups have nothing left to process.
 pub(crate) fn has_lag_of_markers(run: &JudgedRun) -> bool {
     run.settings.has_transactions
-        && run.figures.shown(Figure::FinalLag) > 0
-        && run.figures.stopped_clients.is_empty()
+        && run.metrics.shown(Metric::FinalLag) > 0
+        && run.metrics.stopped_clients.is_empty()
         && run.conclusion.is_complete
         && run.conclusion.broken_rule.is_none()
         && harm_of(run).is_none()
@@ -199,7 +199,7 @@ pub(crate) fn has_lag_of_markers(run: &JudgedRun) -> bool {
 /// leads.
 pub fn result(run: &JudgedRun) -> String {
     let first = run.harms.first();
-    let mut parts = Vec::from_iter(compared_figure(run));
+    let mut parts = Vec::from_iter(compared_metric(run));
     if let Some(text) = first.and_then(|first| lead(run, *first)) {
         parts.push(text);
     }
@@ -217,7 +217,7 @@ pub fn result(run: &JudgedRun) -> String {
     }
 
     let data = parts.join(", ");
-    let data = match run.figures.get(Figure::WrongResults) {
+    let data = match run.metrics.get(Metric::WrongResults) {
         _ if has_right_result(run) => "the result is right".to_owned(),
         Some(1..) => match harm_of(run) {
             Some(harm) => format!("the result is wrong, {harm}"),
@@ -247,12 +247,12 @@ fn lead(run: &JudgedRun, Total { kind, amount, .. }: Total) -> Option<String> {
     let is_asked = run.question.is_some_and(|question| question.harm == Some(kind));
 
     match kind {
-        Harm::Beyond(bound) => figure_text(run, bound.view, bound.figure),
+        Harm::Beyond(bound) => metric_text(run, bound.view, bound.metric),
         Harm::FatalError => {
             Some(format!("{} of {}", count(amount, "fatal error"), stopped(run, kind)))
         }
         Harm::Hung => Some(format!("client {} hung", stopped(run, kind))),
-        Harm::ReadDelay => figure_text(run, View::SOURCE, Figure::ReadDelay),
+        Harm::ReadDelay => metric_text(run, View::SOURCE, Metric::ReadDelay),
         Harm::Aborted | Harm::Overtaken if is_asked => Some(kind.text(amount)),
         Harm::Deleted if is_asked && harm_of(run).is_some() => Some(kind.text(amount)),
         Harm::Rule(Damage::Anomaly(Anomaly::AbortedRead), None)
@@ -265,10 +265,10 @@ fn lead(run: &JudgedRun, Total { kind, amount, .. }: Total) -> Option<String> {
         Harm::CommitOutage => Some(format!("commits failed for {seconds} s")),
         Harm::Stall => Some(format!(
             "group {} stalled for {seconds} s",
-            run.figures.consumers.stalled()?.group
+            run.metrics.consumers.stalled()?.group
         )),
         Harm::Late => {
-            let (reading, wait) = run.figures.consumers.latest()?;
+            let (reading, wait) = run.metrics.consumers.latest()?;
             if wait.is_of_producer() {
                 Some(format!("records up to {seconds} s late from slow writes"))
             } else {
@@ -305,8 +305,8 @@ fn without_harm(run: &JudgedRun) -> String {
         return format!("{} read", count(aborted_reads, "aborted record"));
     }
 
-    if run.figures.counts.deleted > 0 {
-        let deleted = count(run.figures.counts.deleted, "record");
+    if run.metrics.counts.deleted > 0 {
+        let deleted = count(run.metrics.counts.deleted, "record");
         return match first_miss(run) {
             Some((group, missed)) => {
                 format!("{deleted} deleted, and group {group} missed {missed}")
@@ -314,21 +314,21 @@ fn without_harm(run: &JudgedRun) -> String {
             None => format!("{deleted} deleted, nothing else lost"),
         };
     }
-    if run.figures.counts.compacted > 0
+    if run.metrics.counts.compacted > 0
         && let Some((group, missed)) = first_miss(run)
     {
         return format!("{} compacted before group {group} read them", count(missed, "record"));
     }
 
     let lacks_records = run.conclusion.expectations.iter().any(|expected| {
-        expected.has_failed() && matches!(expected.figure, Some(Figure::Sent | Figure::Read))
+        expected.has_failed() && matches!(expected.metric, Some(Metric::Sent | Metric::Read))
     });
     if lacks_records { "no sent record lost" } else { "nothing lost" }.to_owned()
 }
 
 /// The first group that missed records, and how many it missed in all its partitions.
 fn first_miss(run: &JudgedRun) -> Option<(&str, u64)> {
-    let readings = &run.figures.consumers.partitions;
+    let readings = &run.metrics.consumers.partitions;
     let group = &readings.iter().find(|reading| reading.missed > 0)?.group;
     let own = readings.iter().filter(|reading| reading.group == *group);
     Some((group, own.map(|reading| reading.missed).sum()))
@@ -336,11 +336,11 @@ fn first_miss(run: &JudgedRun) -> Option<(&str, u64)> {
 
 /// Names the checks that a run without harm has passed, and no others.
 pub fn all_clear(run: &JudgedRun) -> String {
-    if run.figures.has_mirror {
+    if run.metrics.has_mirror {
         return result(run);
     }
 
-    let mut text = match (run.figures.counts.sent, run.figures.counts.acked) {
+    let mut text = match (run.metrics.counts.sent, run.metrics.counts.acked) {
         (0, _) => return "nothing was sent".to_owned(),
         (_, 0) => {
             "no record is missing, duplicated or wrongly read, but none was acknowledged".to_owned()
@@ -348,26 +348,26 @@ pub fn all_clear(run: &JudgedRun) -> String {
         _ => "nothing was lost, duplicated, wrongly read or written out of order".to_owned(),
     };
 
-    let is_done = run.figures.counts.unprocessed
-        + run.figures.shown(Figure::Skipped)
-        + run.figures.shown(Figure::Exhausted)
-        + run.figures.lost.len() as u64
-        + run.figures.counts.compacted
+    let is_done = run.metrics.counts.unprocessed
+        + run.metrics.shown(Metric::Skipped)
+        + run.metrics.shown(Metric::Exhausted)
+        + run.metrics.lost.len() as u64
+        + run.metrics.counts.compacted
         == 0;
     if is_done
-        && run.figures.shown(Figure::DeadLettered) == 0
-        && run.figures.consumers.partitions.iter().any(|reading| reading.acked > 0)
+        && run.metrics.shown(Metric::DeadLettered) == 0
+        && run.metrics.consumers.partitions.iter().any(|reading| reading.acked > 0)
     {
         text += ". Every group processed all acknowledged records of its topics";
     }
-    if let overtaken @ 1.. = run.figures.shown(Figure::Overtaken) {
+    if let overtaken @ 1.. = run.metrics.shown(Metric::Overtaken) {
         let records = count(overtaken, "record");
         text += &format!(". Groups processed {records} after a later one of the same producer");
     }
     text
 }
 
-/// The result, if it says more than the run's figures do.
+/// The result, if it says more than the run's metrics do.
 pub(crate) fn remark(run: &JudgedRun) -> Option<String> {
     let is_in_table = run.conclusion.result_of_expectations() == Expectations::Failed
         || run.conclusion.is_only_unchecked;
@@ -377,10 +377,10 @@ pub(crate) fn remark(run: &JudgedRun) -> Option<String> {
 
     let is_blamed = run
         .checks
-        .harmed_records(&run.figures)
+        .harmed_records(&run.metrics)
         .iter()
         .any(|(.., ruling)| blame(run, *ruling).is_some());
-    let is_behind = run.figures.consumers.is_cut_short()
+    let is_behind = run.metrics.consumers.is_cut_short()
         || run.harms.first().is_some_and(|first| first.kind == Harm::Late);
     let says_more = is_blamed
         || is_behind
@@ -389,23 +389,23 @@ pub(crate) fn remark(run: &JudgedRun) -> Option<String> {
     if says_more { Some(result(run)) } else { None }
 }
 
-/// Whether the remark already has the figure of this column.
+/// Whether the remark already has the metric of this column.
 pub(crate) fn remarks_on(run: &JudgedRun, column: &Column) -> bool {
     let has_result = matches!(run.conclusion.verdict, Verdict::AsExpected | Verdict::Unexpected)
         && remark(run).is_some();
     match column.name.replace(' ', "-").parse() {
         Ok(
-            Figure::Unconfirmed
-            | Figure::Unprocessed
-            | Figure::DeadLettered
-            | Figure::Exhausted
-            | Figure::Reprocessed
-            | Figure::UnreadableRecords,
+            Metric::Unconfirmed
+            | Metric::Unprocessed
+            | Metric::DeadLettered
+            | Metric::Exhausted
+            | Metric::Reprocessed
+            | Metric::UnreadableRecords,
         ) => has_result,
         // The lag of records that were never processed says nothing new.
-        Ok(Figure::FinalLag) => run.figures.counts.unprocessed > 0,
-        Ok(Figure::OutOfOrder) => {
-            has_result && named_reordered(run) == run.figures.shown(Figure::OutOfOrder)
+        Ok(Metric::FinalLag) => run.metrics.counts.unprocessed > 0,
+        Ok(Metric::OutOfOrder) => {
+            has_result && named_reordered(run) == run.metrics.shown(Metric::OutOfOrder)
         }
         _ => false,
     }
@@ -416,13 +416,13 @@ pub(crate) fn remarks_on(run: &JudgedRun, column: &Column) -> bool {
 fn named_reordered(run: &JudgedRun) -> u64 {
     match run.harms.first() {
         Some(Total { kind: Harm::Reordered, amount, .. }) => *amount,
-        _ => run.figures.shown(Figure::OutOfOrder),
+        _ => run.metrics.shown(Metric::OutOfOrder),
     }
 }
 
 /// `33 records lost in 2 topics, 5 skipped`
 fn harm_of(run: &JudgedRun) -> Option<String> {
-    if run.figures.has_failed_over() {
+    if run.metrics.has_failed_over() {
         return harm_across(run);
     }
     match (harm_across(run), harm_on_source(run)) {
@@ -434,7 +434,7 @@ fn harm_of(run: &JudgedRun) -> Option<String> {
 /// Names the topics that lost records, if the run has several: ` in topic orders`.
 fn places_of_loss(run: &JudgedRun) -> String {
     let mut topics = topic_rows(run);
-    topics.retain(|topic| run.figures.topics[*topic].counts.lost_or_unreadable > 0);
+    topics.retain(|topic| run.metrics.topics[*topic].counts.lost_or_unreadable > 0);
     match topics[..] {
         [] => String::new(),
         [name] => format!(" in topic {name}"),
@@ -444,7 +444,7 @@ fn places_of_loss(run: &JudgedRun) -> String {
 
 /// Lists the harmed records of the first cluster, the most important kind first.
 fn harm_on_source(run: &JudgedRun) -> Option<String> {
-    let harmed = run.checks.harmed_records(&run.figures);
+    let harmed = run.checks.harmed_records(&run.metrics);
     let ruling_on =
         |kind: Harm| harmed.iter().find(|(harm, _)| *harm == kind).and_then(|(_, ruling)| *ruling);
     let blamed = |kind: Harm| match blame(run, ruling_on(kind)) {
@@ -453,42 +453,42 @@ fn harm_on_source(run: &JudgedRun) -> Option<String> {
     };
     let places = places_of_loss(run);
 
-    let unprocessed = if run.figures.consumers.is_cut_short() {
+    let unprocessed = if run.metrics.consumers.is_cut_short() {
         "not yet processed when the run ended"
     } else {
         "never processed"
     };
     let mut harm = [
-        (Harm::Lost, run.figures.counts.lost, format!("lost{places}{}", blamed(Harm::Lost))),
-        (Harm::UnreadableRecords, run.figures.counts.unreadable, format!("unreadable{places}")),
+        (Harm::Lost, run.metrics.counts.lost, format!("lost{places}{}", blamed(Harm::Lost))),
+        (Harm::UnreadableRecords, run.metrics.counts.unreadable, format!("unreadable{places}")),
         // A record that is lost is missing too.
         (
             Harm::Lost,
-            run.conclusion.missing_outputs().saturating_sub(run.figures.counts.lost_or_unreadable),
+            run.conclusion.missing_outputs().saturating_sub(run.metrics.counts.lost_or_unreadable),
             "missing in the output".to_owned(),
         ),
         (
             Harm::Skipped,
-            run.figures.shown(Figure::Skipped),
+            run.metrics.shown(Metric::Skipped),
             format!("skipped{}", blamed(Harm::Skipped)),
         ),
-        (Harm::Exhausted, run.figures.shown(Figure::Exhausted), "out of deliveries".to_owned()),
-        (Harm::Unprocessed, run.figures.counts.unprocessed, unprocessed.to_owned()),
-        (Harm::DeadLettered, run.figures.shown(Figure::DeadLettered), "dead-lettered".to_owned()),
+        (Harm::Exhausted, run.metrics.shown(Metric::Exhausted), "out of deliveries".to_owned()),
+        (Harm::Unprocessed, run.metrics.counts.unprocessed, unprocessed.to_owned()),
+        (Harm::DeadLettered, run.metrics.shown(Metric::DeadLettered), "dead-lettered".to_owned()),
         (
             Harm::Duplicated,
-            run.figures.shown_in(View::SOURCE, Figure::Duplicated),
+            run.metrics.shown_in(View::SOURCE, Metric::Duplicated),
             format!("duplicated{}", blamed(Harm::Duplicated)),
         ),
-        (Harm::Reprocessed, run.figures.shown(Figure::Reprocessed), "reprocessed".to_owned()),
+        (Harm::Reprocessed, run.metrics.shown(Metric::Reprocessed), "reprocessed".to_owned()),
         (
             Harm::Duplicated,
             run.conclusion.repeated_outputs(),
             "duplicated in the output".to_owned(),
         ),
         // An application knows of a send that failed, so that is the smaller harm.
-        (Harm::Failed, run.figures.counts.failed, "failed".to_owned()),
-        (Harm::Failed, run.figures.counts.unconfirmed, "unconfirmed".to_owned()),
+        (Harm::Failed, run.metrics.counts.failed, "failed".to_owned()),
+        (Harm::Failed, run.metrics.counts.unconfirmed, "unconfirmed".to_owned()),
         (Harm::Reordered, named_reordered(run), "out of order".to_owned()),
     ];
 
@@ -512,7 +512,7 @@ fn harm_on_source(run: &JudgedRun) -> Option<String> {
             let rest: String = harm.map(|(records, what)| format!(", {records} {what}")).collect();
             Some(format!("{} {what}{rest}", count(records, "record")))
         }
-        None if run.figures.counts.sent == 0 => Some("nothing sent".to_owned()),
+        None if run.metrics.counts.sent == 0 => Some("nothing sent".to_owned()),
         None if run.checks.has_rewound() => Some(READ_AGAIN.to_owned()),
         None => None,
     }
@@ -522,10 +522,10 @@ fn harm_on_source(run: &JudgedRun) -> Option<String> {
 pub(crate) fn attention(run: &JudgedRun) -> impl Ord + use<> {
     let is_refuted = run.conclusion.result_of_expectations() == Expectations::Failed;
     let harm = [
-        run.figures.counts.lost_or_unreadable,
-        run.figures.shown(Figure::Skipped),
-        run.figures.counts.unprocessed,
-        run.figures.shown(Figure::Repeated),
+        run.metrics.counts.lost_or_unreadable,
+        run.metrics.shown(Metric::Skipped),
+        run.metrics.counts.unprocessed,
+        run.metrics.shown(Metric::Repeated),
     ];
     (
         run.conclusion.verdict,
@@ -533,7 +533,7 @@ pub(crate) fn attention(run: &JudgedRun) -> impl Ord + use<> {
         amounts_across(run),
         harm,
         !is_harmless(run),
-        run.figures.consumers.latest().map(|(_, wait)| wait.lasted),
+        run.metrics.consumers.latest().map(|(_, wait)| wait.lasted),
     )
 }
 

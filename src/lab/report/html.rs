@@ -19,7 +19,7 @@ use super::rates::{lost_times, rates};
 use super::share::Outcome;
 use super::story::Worded;
 use super::table::Line;
-use crate::columns::other_figures;
+use crate::columns::other_metrics;
 use crate::harm_line::{headline_in, page_title};
 use crate::headline::is_harmless;
 use crate::mirror::legend;
@@ -50,8 +50,8 @@ struct RunPage<'a> {
     command: Option<String>,
     /// Its table with every topic, if the first table lacks some.
     topics: Option<Table>,
-    /// The figures that are not in the table: title, value and meaning.
-    figures: Vec<(Texts, String, Texts)>,
+    /// The metrics that are not in the table: title, value and meaning.
+    metrics: Vec<(Texts, String, Texts)>,
     claims: Vec<ClaimRow<'a>>,
     faults: Vec<FaultRow<'a>>,
     found: Vec<FoundRow<'a>>,
@@ -189,9 +189,9 @@ pub(crate) fn told<'a>(runs: &[&'a JudgedRun]) -> &'a JudgedRun {
 
 fn page(run: &JudgedRun) -> RunPage<'_> {
     let label = spaced(&run.label);
-    let figures = other_figures(run).map(|(column, figure)| {
+    let metrics = other_metrics(run).map(|(column, metric)| {
         let title = in_all_languages(|language| column.title_in(language));
-        (title, figure, in_all_languages(|language| column.meaning_in(language)))
+        (title, metric, in_all_languages(|language| column.meaning_in(language)))
     });
 
     RunPage {
@@ -203,12 +203,12 @@ fn page(run: &JudgedRun) -> RunPage<'_> {
         verdict: in_all_languages(|language| headline_in(run, language)),
         class: class(run),
         command: if run.conclusion.verdict == Verdict::AsExpected { None } else { command_of(run) },
-        topics: if run.figures.topics.len() > TOPICS_MAX {
+        topics: if run.metrics.topics.len() > TOPICS_MAX {
             Some(table(&[run], usize::MAX))
         } else {
             None
         },
-        figures: figures.collect(),
+        metrics: metrics.collect(),
         claims: run.conclusion.expectations.iter().map(claim_row).collect(),
         faults: fault_rows(run),
         found: found_rows(run),
@@ -245,7 +245,7 @@ fn result(expectation: &ExpectationReport, language: Language) -> String {
 /// partition. With `at`, it shows the records around that time instead.
 pub fn tab(run: &JudgedRun, outcome: &RunOutcome, at: Option<Time>) -> Option<Tab> {
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
-    let rates = rates(outcome, &lost_times(outcome, &run.figures.lost), part);
+    let rates = rates(outcome, &lost_times(outcome, &run.metrics.lost), part);
     Some(Tab { rates: Some(rates), ..tab_of(&Shown::of(run, outcome), at)? })
 }
 
@@ -321,9 +321,9 @@ fn fault_rows(run: &JudgedRun) -> Vec<FaultRow<'_>> {
 
 /// Anomalies and violations that were found, each with how it is judged.
 fn found_rows(run: &JudgedRun) -> Vec<FoundRow<'_>> {
-    let loss = run.figures.loss.as_ref().and_then(Ruling::severity);
+    let loss = run.metrics.loss.as_ref().and_then(Ruling::severity);
     let is_of_loss = |name: Damage| {
-        run.figures.counts.lost_or_unreadable > 0
+        run.metrics.counts.lost_or_unreadable > 0
             && name.follows_from_loss()
             && run.checks.severity(name) <= loss
     };

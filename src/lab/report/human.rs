@@ -12,19 +12,19 @@ use super::index::{self, Folder, Row, tally};
 use super::share::Outcome;
 use super::story::Worded;
 use super::table::{self, Line, color};
-use crate::columns::other_figures;
+use crate::columns::other_metrics;
 use crate::headline::headline;
 use crate::mirror::legend;
 use crate::phrases::{command_of, spaced};
 use crate::tried::tried;
-use crate::{Answer, Figure, JudgedRun, Language, Look, Verdict, View, count, rule_of, wrap};
+use crate::{Answer, JudgedRun, Language, Look, Metric, Verdict, View, count, rule_of, wrap};
 
 /// The amount of text about one scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detail {
     /// The [`Answer`], which fits on a screen.
     Brief,
-    /// Every figure, and every account of what happened.
+    /// Every metric, and every account of what happened.
     Everything,
 }
 
@@ -127,7 +127,7 @@ fn has_one_seed(runs: &[JudgedRun]) -> bool {
     runs.chunk_by(|a, b| a.label == b.label).all(|runs| runs.len() == 1)
 }
 
-/// Writes the usual figures of each run and topic, and what they rest on.
+/// Writes the usual metrics of each run and topic, and what they rest on.
 fn write_table(text: &mut String, runs: &[JudgedRun], look: Look) {
     let first = &runs[0];
     let lines = if has_one_seed(runs) {
@@ -162,12 +162,12 @@ fn write_details(text: &mut String, runs: &[JudgedRun], look: Look) {
     text.push('\n');
 }
 
-/// Writes the figures of a run that the table lacks, all its stories, and its experiments.
+/// Writes the metrics of a run that the table lacks, all its stories, and its experiments.
 fn write_everything(text: &mut String, run: &JudgedRun, look: Look) {
-    let figures: Vec<String> =
-        other_figures(run).map(|(column, figure)| format!("{} {figure}", column.title)).collect();
-    look.write(text, "1", &format!("{}: other figures", heading(run)));
-    wrap(text, &figures.join(", "), "  ", look);
+    let metrics: Vec<String> =
+        other_metrics(run).map(|(column, metric)| format!("{} {metric}", column.title)).collect();
+    look.write(text, "1", &format!("{}: other metrics", heading(run)));
+    wrap(text, &metrics.join(", "), "  ", look);
     text.push('\n');
 
     for account in &run.stories {
@@ -189,8 +189,8 @@ pub fn write_applications(
 ) {
     let has_story = run.applications.iter().any(|application| application.told.is_some());
     let has_failed = run.conclusion.verdict != Verdict::AsExpected;
-    let harmed = run.figures.counts.lost_or_unreadable
-        + run.figures.shown_in(View::SOURCE, Figure::Duplicated);
+    let harmed = run.metrics.counts.lost_or_unreadable
+        + run.metrics.shown_in(View::SOURCE, Metric::Duplicated);
 
     for application in &run.applications {
         if has_story && !application.is_measured && application.told.is_none() {

@@ -55,7 +55,7 @@ impl Row {
         let first = &runs[0];
         let worst = worst(runs.iter());
         let variants = || runs.chunk_by(|a, b| a.label == b.label).map(|runs| &runs[0]);
-        let is_by_acks = !first.figures.has_mirror
+        let is_by_acks = !first.metrics.has_mirror
             && variants().map(|run| run.label.as_str()).eq(["acks=0", "acks=1", "acks=all"]);
         let compared = if is_by_acks { variants().collect() } else { Vec::new() };
         let folder =
@@ -67,7 +67,7 @@ impl Row {
             says: first.title.clone(),
             claim: Expectations::of(runs),
             page,
-            samples: if first.figures.has_mirror { Vec::new() } else { Sample::by_acks(runs) },
+            samples: if first.metrics.has_mirror { Vec::new() } else { Sample::by_acks(runs) },
             outcome: title(runs),
             verdict: worst.conclusion.verdict,
             class: class(worst).to_owned(),

@@ -212,11 +212,11 @@ pub struct RunJson<'a> {
 
 impl<'a> RunJson<'a> {
     pub fn of(run: &'a JudgedRun) -> RunJson<'a> {
-        let JudgedRun { figures, checks, conclusion, recording, .. } = run;
-        let topics = figures.topics.keys().map(|name| (name.as_str(), Topic::of(figures, name)));
+        let JudgedRun { metrics, checks, conclusion, recording, .. } = run;
+        let topics = metrics.topics.keys().map(|name| (name.as_str(), Topic::of(metrics, name)));
         let mut read_from_followers = None;
         if run.settings.has_replica_selector {
-            read_from_followers = figures.get(Figure::ReadFromFollowers);
+            read_from_followers = metrics.get(Metric::ReadFromFollowers);
         }
 
         RunJson {
@@ -231,8 +231,8 @@ impl<'a> RunJson<'a> {
             seed: run.seed,
             verdict: conclusion.verdict,
             problems: &conclusion.problems,
-            counts: figures.counts,
-            failover: figures.failover.as_ref(),
+            counts: metrics.counts,
+            failover: metrics.failover.as_ref(),
             topics: topics.collect(),
             anomalies: anomalies(run),
             evidence: &checks.evidence,
@@ -240,27 +240,27 @@ impl<'a> RunJson<'a> {
             findings: &checks.findings,
             defects_reached: &checks.defects_reached,
             read_from_followers,
-            groups: Groups::of(figures),
-            consumers: &figures.consumers,
-            disk_use: &figures.disk_use,
+            groups: Groups::of(metrics),
+            consumers: &metrics.consumers,
+            disk_use: &metrics.disk_use,
             is_unrepeatable: recording.is_unrepeatable,
             applications: run.applications.iter().map(Program::of).collect(),
-            client_errors: &figures.client_errors,
+            client_errors: &metrics.client_errors,
             harms: &run.harms,
             modes: &run.modes,
             allowed_modes: &run.allowed_modes,
             further_seeds: run.further_seeds.as_ref(),
             warning: conclusion.warning.as_deref(),
             note: conclusion.note.as_deref(),
-            unread_ms: figures.get(Figure::Stall),
-            unavailable_ms: figures.shown(Figure::WriteOutage),
-            unavailable_measured: figures.get(Figure::WriteOutage).is_some(),
-            pauses: &figures.pauses,
-            produce_latency_ms: figures.produce_latency_ms,
-            read_delay_ms: figures.get(Figure::ReadDelay),
-            throughput: figures.get(Figure::Throughput),
-            under_replicated_ms: figures.shown(Figure::UnderReplicated),
-            out_of_order: figures.shown(Figure::OutOfOrder),
+            unread_ms: metrics.get(Metric::Stall),
+            unavailable_ms: metrics.shown(Metric::WriteOutage),
+            unavailable_measured: metrics.get(Metric::WriteOutage).is_some(),
+            pauses: &metrics.pauses,
+            produce_latency_ms: metrics.produce_latency_ms,
+            read_delay_ms: metrics.get(Metric::ReadDelay),
+            throughput: metrics.get(Metric::Throughput),
+            under_replicated_ms: metrics.shown(Metric::UnderReplicated),
+            out_of_order: metrics.shown(Metric::OutOfOrder),
             expectations: &conclusion.expectations,
             not_observed: &conclusion.not_observed,
             faults: &run.faults,
@@ -293,14 +293,14 @@ fn anomalies(run: &JudgedRun) -> BTreeMap<Anomaly, u64> {
             anomalies.entry(anomaly).or_insert(0);
         }
         // Readers of the JSON know a loss under its former name.
-        if expectation.figure == Some(Figure::Lost) {
+        if expectation.metric == Some(Metric::Lost) {
             anomalies.entry(Anomaly::LostWrite).or_insert(0);
         }
     }
     anomalies
 }
 
-/// The figures of one topic. One is `null` if the topic has no client that could show it.
+/// The metrics of one topic. One is `null` if the topic has no client that could show it.
 #[derive(Serialize)]
 struct Topic {
     counts: Counts,
@@ -325,24 +325,24 @@ struct Topic {
 }
 
 impl Topic {
-    fn of(figures: &Figures, name: &str) -> Topic {
+    fn of(metrics: &Metrics, name: &str) -> Topic {
         let view = View::topic(name);
         Topic {
-            counts: figures.topics[name].counts,
-            duplicated: figures.get_in(view, Figure::Duplicated),
-            distinct: figures.get_in(view, Figure::Distinct),
-            redundant: figures.get_in(view, Figure::Redundant),
-            processed: figures.get_in(view, Figure::Processed),
-            reprocessed: figures.get_in(view, Figure::Reprocessed),
-            skipped: figures.get_in(view, Figure::Skipped),
-            dead_lettered: figures.get_in(view, Figure::DeadLettered).filter(|count| *count > 0),
-            exhausted: figures.get_in(view, Figure::Exhausted),
-            lag: figures.get_in(view, Figure::Lag),
-            processing_delay_ms: figures.get_in(view, Figure::ProcessingDelay),
-            overtaken: figures.get_in(view, Figure::Overtaken),
-            unavailable_ms: figures.get_in(view, Figure::WriteOutage),
-            unread_ms: figures.get_in(view, Figure::Stall),
-            produce_latency_ms: figures.topics[name].produce_latency_ms,
+            counts: metrics.topics[name].counts,
+            duplicated: metrics.get_in(view, Metric::Duplicated),
+            distinct: metrics.get_in(view, Metric::Distinct),
+            redundant: metrics.get_in(view, Metric::Redundant),
+            processed: metrics.get_in(view, Metric::Processed),
+            reprocessed: metrics.get_in(view, Metric::Reprocessed),
+            skipped: metrics.get_in(view, Metric::Skipped),
+            dead_lettered: metrics.get_in(view, Metric::DeadLettered).filter(|count| *count > 0),
+            exhausted: metrics.get_in(view, Metric::Exhausted),
+            lag: metrics.get_in(view, Metric::Lag),
+            processing_delay_ms: metrics.get_in(view, Metric::ProcessingDelay),
+            overtaken: metrics.get_in(view, Metric::Overtaken),
+            unavailable_ms: metrics.get_in(view, Metric::WriteOutage),
+            unread_ms: metrics.get_in(view, Metric::Stall),
+            produce_latency_ms: metrics.topics[name].produce_latency_ms,
         }
     }
 }
@@ -367,11 +367,11 @@ struct Groups {
 }
 
 impl Groups {
-    fn of(figures: &Figures) -> Option<Groups> {
-        let groups = figures.groups?;
+    fn of(metrics: &Metrics) -> Option<Groups> {
+        let groups = metrics.groups?;
         Some(Groups {
-            records: figures.group_counts,
-            exhausted: figures.get(Figure::Exhausted),
+            records: metrics.group_counts,
+            exhausted: metrics.get(Metric::Exhausted),
             rebalances: groups.rebalances,
             windows: groups.windows,
             broken_windows: groups.broken_windows,
@@ -379,7 +379,7 @@ impl Groups {
             committed_lag: groups.committed_lag,
             final_lag: groups.final_lag,
             failed_commits: groups.failed_commits,
-            commit_outage_ms: figures.get(Figure::CommitOutage),
+            commit_outage_ms: metrics.get(Metric::CommitOutage),
             rebalancing_ms: groups.rebalancing_ms,
         })
     }

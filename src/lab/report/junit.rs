@@ -54,8 +54,8 @@ pub fn junit_report(runs: &[JudgedRun]) -> Report {
         let mut suite = TestSuite::new(scenario[0].scenario.as_str());
         for run in scenario {
             suite.add_test_case(run_case(run));
-            if run.figures.topics.len() > 1 {
-                suite.add_test_cases(run.figures.topics.keys().map(|name| topic_case(run, name)));
+            if run.metrics.topics.len() > 1 {
+                suite.add_test_cases(run.metrics.topics.keys().map(|name| topic_case(run, name)));
             }
         }
         report.add_test_suite(suite);
@@ -76,7 +76,7 @@ fn run_case(run: &JudgedRun) -> TestCase {
     case.set_system_out(format!(
         "{}\n{}",
         headline(run),
-        figures(cells(run, Language::English), run.conclusion.result_of_expectations())
+        metrics(cells(run, Language::English), run.conclusion.result_of_expectations())
     ));
     case
 }
@@ -99,7 +99,7 @@ fn topic_case(run: &JudgedRun, name: &String) -> TestCase {
     let mut case =
         TestCase::new(format!("{}, topic {name}", run_name(&run.label, run.seed)), status);
     case.set_classname(run.scenario.as_str());
-    case.set_system_out(figures(
+    case.set_system_out(metrics(
         topic_cells(run, name, Language::English),
         run.conclusion.result_in_topic(name),
     ));
@@ -107,7 +107,7 @@ fn topic_case(run: &JudgedRun, name: &String) -> TestCase {
 }
 
 /// `sent: 500, lost: 33, …, expect: met`
-fn figures(cells: Vec<String>, claim: Expectations) -> String {
+fn metrics(cells: Vec<String>, claim: Expectations) -> String {
     let cells: String = Column::of_table()
         .zip(cells)
         .map(|(column, cell)| format!("{}: {cell}, ", column.title))

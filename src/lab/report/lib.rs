@@ -1,5 +1,5 @@
 //! Prints a [`JudgedRun`]: as an answer and a table for the terminal, as JSON or JUnit, and as a
-//! directory with an HTML page and charts. It computes no figure, and decides no verdict.
+//! directory with an HTML page and charts. It computes no metric, and decides no verdict.
 //!
 //! For example, a run has lost 33 records with `acks=1`:
 //!
@@ -55,7 +55,7 @@ pub use diagram::{Diagram, capture, diagram};
 pub use faultline_explain::Harm;
 pub use faultline_statement::words::{Language, Text, count, list};
 pub use faultline_statement::{Confirmed, Mode};
-pub use faultline_timeline::Figure;
+pub use faultline_timeline::Metric;
 pub use faultline_verdict::{
     Application, Bug, Causes, Check, Counts, Decided, Divergence, Effect, ExpectationReport,
     Expectations, Experiment, Factor, FaultReport, Goal, JudgedRun, ModelRange, NextDecision,

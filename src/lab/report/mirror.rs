@@ -1,7 +1,7 @@
 //! The answer and the table of a run with two clusters.
 
 use faultline_scenario::Side;
-use faultline_timeline::Figure::{Rpo, Rto};
+use faultline_timeline::Metric::{Rpo, Rto};
 use faultline_timeline::seconds;
 use itertools::Itertools as _;
 use serde_json::json;
@@ -11,47 +11,47 @@ use crate::table::Line;
 use crate::{Harm, JudgedRun, Language, Total, View};
 
 pub(crate) fn legend(run: &JudgedRun, language: Language) -> String {
-    language.plain(if run.figures.has_mirror { "mirror-legend" } else { "table-legend" })
+    language.plain(if run.metrics.has_mirror { "mirror-legend" } else { "table-legend" })
 }
 
 /// The harm that the table of a mirror is about, by which its runs are ordered.
 pub(crate) fn amounts_across(run: &JudgedRun) -> Vec<u64> {
-    let mut kinds = run.figures.compared_harms();
-    if !run.figures.has_failed_over() {
+    let mut kinds = run.metrics.compared_harms();
+    if !run.metrics.has_failed_over() {
         kinds.retain(|kind| Harm::OF_MIRROR.contains(kind));
     }
-    kinds.into_iter().map(|kind| run.figures.total(kind).amount).collect()
+    kinds.into_iter().map(|kind| run.metrics.total(kind).amount).collect()
 }
 
 /// After a failover this is all harm to the clients, and otherwise what the target lacks.
 pub(crate) fn harm_across(run: &JudgedRun) -> Option<String> {
     let harms = run.harms.iter().filter(|harm| match harm.kind {
         Harm::Rule(..) => false,
-        _ => run.figures.has_failed_over() || harm.cluster == Side::Target,
+        _ => run.metrics.has_failed_over() || harm.cluster == Side::Target,
     });
     let text = harms.map(|harm| harm.kind.text(harm.amount)).join(", ");
     if text.is_empty() { None } else { Some(text) }
 }
 
 pub(crate) fn mirror_header(run: &JudgedRun, language: Language) -> Line {
-    let absent = if run.figures.has_failed_over() { "lost" } else { "missing" };
+    let absent = if run.metrics.has_failed_over() { "lost" } else { "missing" };
     let names = ["written", absent, "skipped", "reprocessed", "rpo", "rto", "expect"];
     let heading = |name| language.label("heading", name);
     Line::new(&heading("variant"), names.map(heading))
 }
 
 pub(crate) fn mirror_line(run: &JudgedRun, language: Language) -> Line {
-    let absent = if run.figures.has_failed_over() { Harm::Lost } else { Harm::MirrorMissing };
+    let absent = if run.metrics.has_failed_over() { Harm::Lost } else { Harm::MirrorMissing };
     let columns = [absent, Harm::Skipped, Harm::Reprocessed];
 
     let mut cells =
-        vec![run.figures.failover.as_ref().map(|failover| failover.written.to_string())];
+        vec![run.metrics.failover.as_ref().map(|failover| failover.written.to_string())];
     for harm in columns {
-        let count = harm.figure().and_then(|figure| run.figures.get_in(View::TARGET, figure));
+        let count = harm.metric().and_then(|metric| run.metrics.get_in(View::TARGET, metric));
         cells.push(count.map(|count| count.to_string()));
     }
-    for figure in [Rpo, Rto] {
-        cells.push(run.figures.get(figure).map(seconds));
+    for metric in [Rpo, Rto] {
+        cells.push(run.metrics.get(metric).map(seconds));
     }
     let cells =
         cells.into_iter().map(|cell| cell.unwrap_or_else(|| language.plain("not-measured")));
@@ -74,7 +74,7 @@ fn note_on(
     let text = harm_text(kind, amount, language);
     match kind {
         Harm::Rule(..) => Some(text),
-        _ if !run.figures.has_failed_over() && cluster == Side::Source => {
+        _ if !run.metrics.has_failed_over() && cluster == Side::Source => {
             Some(language.say("remark-source", json!({ "harm": text })))
         }
         _ if columns.contains(&kind) || kind.is_time() => None,
@@ -89,7 +89,7 @@ pub(crate) fn mirror_sentence(
     variant: Option<String>,
     language: Language,
 ) -> Option<String> {
-    let failover = run.figures.failover.as_ref()?;
+    let failover = run.metrics.failover.as_ref()?;
     let fields = json!({
         "variant": variant,
         "target": failover.target,

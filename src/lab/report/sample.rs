@@ -1,11 +1,11 @@
-//! The few figures of a run that charts compare.
+//! The few metrics of a run that charts compare.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::phrases::{has_planted_defect, spaced};
-use crate::{Counts, Figure, JudgedRun, Language, View};
+use crate::{Counts, JudgedRun, Language, Metric, View};
 
 /// One run in a chart. Counts are records, and times are microseconds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -36,9 +36,9 @@ impl Sample {
 
     /// Only the label depends on the language.
     pub(crate) fn in_language(run: &JudgedRun, language: Language) -> Sample {
-        let Counts { unreadable, acked_and_gone, .. } = run.figures.counts;
+        let Counts { unreadable, acked_and_gone, .. } = run.metrics.counts;
         let lost = acked_and_gone.saturating_sub(unreadable);
-        let has_outage_figure = run.figures.get(Figure::WriteOutage).is_some();
+        let has_outage_metric = run.metrics.get(Metric::WriteOutage).is_some();
         let label = match run.label.as_str() {
             "-" => acks(run).unwrap_or_else(|| language.plain("all-clients")),
             label => spaced(label)
@@ -49,17 +49,17 @@ impl Sample {
             label,
             seed: run.seed,
             is_finished: run.conclusion.is_complete,
-            sent: run.figures.counts.sent,
+            sent: run.metrics.counts.sent,
             lost,
-            missing: run.figures.counts.lost - lost,
+            missing: run.metrics.counts.lost - lost,
             unreadable,
-            skipped: run.figures.group_counts.skipped,
-            duplicated: run.figures.shown_in(View::SOURCE, Figure::Duplicated),
-            failed: run.figures.counts.failed_or_unconfirmed(),
-            reprocessed: run.figures.group_counts.reprocessed,
-            deleted: run.figures.counts.deleted,
-            pause_us: if has_outage_figure {
-                Some(run.figures.shown(Figure::WriteOutage) * 1_000)
+            skipped: run.metrics.group_counts.skipped,
+            duplicated: run.metrics.shown_in(View::SOURCE, Metric::Duplicated),
+            failed: run.metrics.counts.failed_or_unconfirmed(),
+            reprocessed: run.metrics.group_counts.reprocessed,
+            deleted: run.metrics.counts.deleted,
+            pause_us: if has_outage_metric {
+                Some(run.metrics.shown(Metric::WriteOutage) * 1_000)
             } else {
                 None
             },

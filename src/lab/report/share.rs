@@ -44,18 +44,18 @@ impl Share {
     }
 }
 
-/// One figure in all runs of a variant.
+/// One metric in all runs of a variant.
 #[derive(Serialize)]
 pub struct Outcome<'a> {
     pub scenario: &'a str,
     pub variant: &'a str,
-    /// The topic, if the figure is not that of the whole run.
+    /// The topic, if the metric is not that of the whole run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<&'a str>,
     /// The name of its column: `lost`, `skipped`, …
     pub outcome: &'static str,
     pub runs: u64,
-    /// The number of runs with a figure above zero.
+    /// The number of runs with a metric above zero.
     pub happened: u64,
     /// The 95 % interval of their share.
     pub interval_95: (f64, f64),
@@ -70,27 +70,27 @@ impl<'a> Outcome<'a> {
     /// The kinds of harm that occurred in the `runs` of one variant. Records that are gone or lost
     /// are always included.
     pub fn all(runs: &[&'a JudgedRun]) -> Vec<Outcome<'a>> {
-        Outcome::figures(runs).into_iter().filter(|outcome| outcome.column.is_outcome).collect()
+        Outcome::metrics(runs).into_iter().filter(|outcome| outcome.column.is_outcome).collect()
     }
 
-    /// Every figure that is above zero in one of these runs. Records that are gone are also counted
+    /// Every metric that is above zero in one of these runs. Records that are gone are also counted
     /// for each topic.
-    fn figures(runs: &[&'a JudgedRun]) -> Vec<Outcome<'a>> {
-        let figures = &runs[0].figures;
+    fn metrics(runs: &[&'a JudgedRun]) -> Vec<Outcome<'a>> {
+        let metrics = &runs[0].metrics;
         let mut all = Vec::new();
         for column in Column::all() {
-            // After a failover, the figures of the source alone would mislead.
+            // After a failover, the metrics of the source alone would mislead.
             let counts_on_target =
                 column.name.starts_with("mirror-") || TARGET_METRICS.contains(&column.name);
-            if figures.has_failed_over() && !counts_on_target {
+            if metrics.has_failed_over() && !counts_on_target {
                 continue;
             }
 
-            all.push(Outcome::of(runs, column, None, column.figure));
-            if column.name == "lost" && figures.topics.len() > 1 && !figures.has_failed_over() {
-                for topic in figures.topics.keys() {
+            all.push(Outcome::of(runs, column, None, column.metric));
+            if column.name == "lost" && metrics.topics.len() > 1 && !metrics.has_failed_over() {
+                for topic in metrics.topics.keys() {
                     all.push(Outcome::of(runs, column, Some(topic), |run| {
-                        run.figures.topics[topic].counts.lost
+                        run.metrics.topics[topic].counts.lost
                     }));
                 }
             }
@@ -104,11 +104,11 @@ impl<'a> Outcome<'a> {
         runs: &[&'a JudgedRun],
         column: &'static Column,
         topic: Option<&'a str>,
-        figure: impl Fn(&JudgedRun) -> u64,
+        metric: impl Fn(&JudgedRun) -> u64,
     ) -> Outcome<'a> {
-        let mut sorted: Vec<u64> = runs.iter().map(|run| figure(run)).collect();
+        let mut sorted: Vec<u64> = runs.iter().map(|run| metric(run)).collect();
         sorted.sort_unstable();
-        let happened = sorted.iter().filter(|figure| **figure > 0).count() as u64;
+        let happened = sorted.iter().filter(|metric| **metric > 0).count() as u64;
 
         Outcome {
             scenario: &runs[0].scenario,
@@ -144,7 +144,7 @@ impl<'a> Outcome<'a> {
                 }
             };
 
-            for outcome in Outcome::figures(&variant.iter().collect::<Vec<_>>()) {
+            for outcome in Outcome::metrics(&variant.iter().collect::<Vec<_>>()) {
                 let Column { is_outcome, text, .. } = *outcome.column;
                 if is_complete || (is_outcome && !outcome.column.is_part()) {
                     let mut what = outcome.column.title_in(language);

@@ -3,13 +3,13 @@
 use std::fmt::Write;
 
 use faultline_timeline::groups::LATE;
-use faultline_timeline::{Figure, seconds};
+use faultline_timeline::{Metric, seconds};
 use serde::Serialize;
 use serde_json::json;
 
 use super::columns::{Column, NOT_MEASURED};
 use super::look::{Look, wrap};
-use crate::columns::{cells, other_figures, topic_cells, topic_harm, topic_rows};
+use crate::columns::{cells, other_metrics, topic_cells, topic_harm, topic_rows};
 use crate::harm_line::headline_in;
 use crate::headline::{has_lag_of_markers, remark, remarks_on};
 use crate::mirror::{mirror_header, mirror_line};
@@ -49,16 +49,16 @@ impl Line {
 
     /// The header for the runs of this one's scenario.
     pub fn header_of(run: &JudgedRun, language: Language) -> Line {
-        if run.figures.has_mirror { mirror_header(run, language) } else { Line::header(language) }
+        if run.metrics.has_mirror { mirror_header(run, language) } else { Line::header(language) }
     }
 
     /// The row of a run, and those of at most `topics_max` of its topics.
     pub fn of(run: &JudgedRun, topics_max: usize, language: Language) -> Vec<Line> {
-        if run.figures.has_mirror {
+        if run.metrics.has_mirror {
             return vec![mirror_line(run, language)];
         }
 
-        let name = match (run.label.as_str(), run.figures.topics.len()) {
+        let name = match (run.label.as_str(), run.metrics.topics.len()) {
             ("-", 0 | 1) => language.plain("row-of-run"),
             ("-", _) => language.plain("row-of-topics"),
             (label, _) => label.to_owned(),
@@ -109,17 +109,17 @@ fn notes(run: &JudgedRun, language: Language) -> Vec<String> {
         });
     }
 
-    for (column, text) in other_figures(run) {
+    for (column, text) in other_metrics(run) {
         // The Chinese remark names only the first harm.
         let is_said = language == Language::English && remarks_on(run, column);
         if column.is_outcome && !column.is_part() && !is_said {
             let fields = json!({ "value": text, "name": column.title_in(language) });
-            notes.push(language.say("remark-figure", fields));
+            notes.push(language.say("remark-metric", fields));
         }
     }
 
     // Every group begins with a short rebalance, so only a long time is worth a note.
-    if let Some(ms) = run.figures.get(Figure::Rebalancing)
+    if let Some(ms) = run.metrics.get(Metric::Rebalancing)
         && ms > LATE.as_millis() as u64
     {
         notes.push(language.say("remark-rebalances", json!({ "time": seconds(ms) })));
@@ -127,18 +127,18 @@ fn notes(run: &JudgedRun, language: Language) -> Vec<String> {
 
     // A scenario without faults and expectations is there to show what an operator sees.
     let is_calm = run.conclusion.expectations.is_empty() && run.faults.is_empty();
-    if is_calm && let Some(lag @ 1..) = run.figures.get(Figure::CommittedLag) {
+    if is_calm && let Some(lag @ 1..) = run.metrics.get(Metric::CommittedLag) {
         notes.push(language.say("remark-lag", json!({ "lag": lag })));
     }
     if has_lag_of_markers(run) {
         notes.push(language.plain("remark-markers"));
     }
 
-    let idle = &run.figures.consumers.idle_members;
+    let idle = &run.metrics.consumers.idle_members;
     if !idle.is_empty() {
         notes.push(language.say("remark-idle", json!({ "names": idle })));
     }
-    let unjoined = &run.figures.consumers.unjoined_members;
+    let unjoined = &run.metrics.consumers.unjoined_members;
     if !unjoined.is_empty() {
         notes.push(language.say("remark-unjoined", json!({ "names": unjoined })));
     }

@@ -19,7 +19,7 @@ use faultline_world::Time;
 use super::files::{self, Keep, Kept};
 use super::{Detail, JudgedRun, Look, Report, Verdict, human, junit, markdown};
 use crate::headline::headline;
-use crate::{Figure, View};
+use crate::{Metric, View};
 
 const SCENARIO: &str = r#"# An acknowledged write dies with its leader unless every in-sync replica has it.
 [cluster]
@@ -357,7 +357,7 @@ fn a_loss_under_acks_1_is_as_expected_and_accounted_for() {
         (Verdict::AsExpected, &[][..])
     );
     assert_eq!(
-        (report.figures.counts.acked, report.figures.counts.lost, report.figures.counts.read),
+        (report.metrics.counts.acked, report.metrics.counts.lost, report.metrics.counts.read),
         (10, 2, 8)
     );
     assert_eq!(report.metric("lost-write"), 2);
@@ -407,12 +407,12 @@ fn an_expectation_that_was_not_checked_is_not_said_to_be_met() {
 fn acks_0_counts_what_was_sent_and_is_missing() {
     let report = judged("0", true);
     assert_eq!(report.conclusion.verdict, Verdict::AsExpected);
-    let counts = report.figures.counts;
+    let counts = report.metrics.counts;
     assert_eq!(
         (counts.sent, counts.acked, counts.unknown, counts.sent_and_missing, counts.lost),
         (10, 0, 10, 2, 2)
     );
-    assert!(report.figures.get(Figure::WriteOutage).is_none());
+    assert!(report.metrics.get(Metric::WriteOutage).is_none());
     assert_eq!(headline(&report), "2 records lost");
 }
 
@@ -742,23 +742,23 @@ fn a_report_says_that_it_has_left_out_a_rejected_statement() {
 }
 
 #[test]
-fn the_note_of_a_row_has_each_figure_once() {
+fn the_note_of_a_row_has_each_metric_once() {
     for verdict in
         [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished, Verdict::Panicked]
     {
         let mut report = judged("1", true);
         report.conclusion.verdict = verdict;
-        report.figures.values.insert((View::SOURCE, Figure::OutOfOrder), 701);
-        report.figures.values.insert((View::SOURCE, Figure::Unprocessed), 703);
+        report.metrics.values.insert((View::SOURCE, Metric::OutOfOrder), 701);
+        report.metrics.values.insert((View::SOURCE, Metric::Unprocessed), 703);
         (
-            report.figures.counts.unconfirmed,
-            report.figures.counts.unprocessed,
-            report.figures.counts.aborted,
+            report.metrics.counts.unconfirmed,
+            report.metrics.counts.unprocessed,
+            report.metrics.counts.aborted,
         ) = (702, 703, 704);
-        report.figures.consumers.partitions.push(Default::default());
+        report.metrics.consumers.partitions.push(Default::default());
         let note = &crate::table::Line::of(&report, 0, crate::Language::English)[0].note;
-        for figure in ["701", "702", "703", "704"] {
-            assert_eq!(note.matches(figure).count(), 1, "{verdict:?}: {note}");
+        for metric in ["701", "702", "703", "704"] {
+            assert_eq!(note.matches(metric).count(), 1, "{verdict:?}: {note}");
         }
     }
 }

@@ -40,13 +40,13 @@ pub struct Runs<T> {
     pub unfinished: u64,
 }
 
-/// Runs each cell under the seeds from 1 to `seeds`. `figures` gets the index of the cell and one
+/// Runs each cell under the seeds from 1 to `seeds`. `metrics` gets the index of the cell and one
 /// of its runs.
 pub fn measure<'a, T: Send>(
     pool: Pool<'_>,
     cells: impl IntoIterator<Item = (&'a Scenario, usize)>,
     seeds: u64,
-    figures: impl Fn(usize, &RunOutcome) -> T + Sync,
+    metrics: impl Fn(usize, &RunOutcome) -> T + Sync,
 ) -> Vec<Runs<T>> {
     let cells = Vec::from_iter(cells);
     let seeds = seeds as usize;
@@ -56,7 +56,7 @@ pub fn measure<'a, T: Send>(
         let seed = 1 + (job % seeds) as u64;
         let (scenario, variant) = cells[cell];
         let outcome = run_one(scenario, variant, seed, RunOptions::default());
-        if outcome.end == End::Complete { Some(figures(cell, &outcome)) } else { None }
+        if outcome.end == End::Complete { Some(metrics(cell, &outcome)) } else { None }
     });
 
     let mut results = results.into_iter();

@@ -1,5 +1,5 @@
 //! The machines that a scenario assumes: disks, writeback and the latency of links.
-//! docs/reference/differences.md has the sources of these figures, and what was measured.
+//! docs/reference/differences.md has the sources of these metrics, and what was measured.
 
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ pub fn usual_link() -> LinkModel {
 
 /// Reads `disk`, which is a name or a table. A table takes what it lacks from the default.
 pub(crate) fn disk(cluster: &Section<'_>, diagnostics: &mut Diagnostics) -> DiskSpeed {
-    let Some(own) = own_figures(cluster, "disk", &DISK_KEYS, diagnostics) else {
+    let Some(own) = own_metrics(cluster, "disk", &DISK_KEYS, diagnostics) else {
         return cluster.word("disk", DISKS, diagnostics).flatten().unwrap_or(CLOUD);
     };
     DiskSpeed {
@@ -69,7 +69,7 @@ pub(crate) fn disk(cluster: &Section<'_>, diagnostics: &mut Diagnostics) -> Disk
 pub(crate) fn writeback(cluster: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Writeback> {
     const LINUX: Writeback = Writeback::LINUX;
     let keys = [EXPIRE, INTERVAL, BACKGROUND_BYTES, COMMIT];
-    let Some(own) = own_figures(cluster, "writeback", &keys, diagnostics) else {
+    let Some(own) = own_metrics(cluster, "writeback", &keys, diagnostics) else {
         return cluster.word("writeback", WRITEBACKS, diagnostics).flatten().unwrap_or(Some(LINUX));
     };
 
@@ -88,7 +88,7 @@ pub(crate) fn writeback(cluster: &Section<'_>, diagnostics: &mut Diagnostics) ->
 }
 
 /// Returns the value of `name` if it is a table, and reports its unknown keys.
-fn own_figures<'a>(
+fn own_metrics<'a>(
     cluster: &Section<'a>,
     name: &str,
     keys: &[&'static str],

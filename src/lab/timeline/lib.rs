@@ -1,11 +1,11 @@
-//! The timeline is the account of a run from which its figures are computed. The runner fills it
+//! The timeline is the account of a run from which its metrics are computed. The runner fills it
 //! event by event.
 //!
 //! It has a row for each record in each cluster, with its fate ([`records`]) and its
 //! [`deliveries`]. It has intervals: when sends waited ([`writes`]), who led and who was in sync
 //! ([`leaders`]), who held a batch ([`logs`]), and who owned a partition ([`groups`]). [`commits`]
-//! has the lag of committed offsets, and [`programs`] what users' programs did. [`Figure`] names
-//! and defines the figures.
+//! has the lag of committed offsets, and [`programs`] what users' programs did. [`Metric`] names
+//! and defines the metrics.
 //!
 //! For example, a producer sends one record, and a member of a group processes it:
 //!
@@ -21,15 +21,15 @@
 //! so it has only the counts of [`traffic`].
 //!
 //! This crate does not know whether something is allowed, or how it is worded. The fuzzer's second
-//! opinion computes the figures again without it.
+//! opinion computes the metrics again without it.
 
 pub mod commits;
 pub mod deliveries;
 pub mod errors;
-mod figure;
 pub mod groups;
 pub mod leaders;
 pub mod logs;
+mod metric;
 pub mod mirror;
 pub mod order;
 mod packed;
@@ -57,11 +57,11 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 // These are no events, and reports need them.
 pub use faultline_trace::history::HistoryConfig;
-pub use faultline_trace::outcome::{DiskUse, End, GroupFigures};
+pub use faultline_trace::outcome::{DiskUse, End, GroupMetrics};
 pub use faultline_trace::seconds;
 
 use deliveries::Delivery;
-pub use figure::Figure;
+pub use metric::Metric;
 
 /// An event of the trace and its time. Moments are ordered as their events are.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -13,9 +13,9 @@ use serde::Serialize;
 
 use crate::deliveries::{Delivery, Work};
 use crate::records::{Outcome, Record};
-use crate::{Figure, Timeline};
+use crate::{Metric, Timeline};
 
-/// The result across both clusters. [`crate::Figure`] defines each count. Moments count from the
+/// The result across both clusters. [`crate::Metric`] defines each count. Moments count from the
 /// workloads' start.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Failover {
@@ -51,10 +51,10 @@ pub struct Failover {
     pub cases: Vec<Case>,
 }
 
-/// One harmed record, and the figure that counts it. It has a group if the harm is that of a group.
+/// One harmed record, and the metric that counts it. It has a group if the harm is that of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Case {
-    pub harm: Figure,
+    pub harm: Metric,
     pub value: u64,
     pub group: Option<Name>,
 }
@@ -201,10 +201,10 @@ impl Mirrored {
         self.began.map_or(0, |began| at.since(began.min(at)).as_millis() as u64)
     }
 
-    /// The figure that counts a written record which the target lacks. It is lost only if the
+    /// The metric that counts a written record which the target lacks. It is lost only if the
     /// clients have left the source.
-    fn absence(&self) -> Figure {
-        if self.failed_over.is_some() { Figure::Lost } else { Figure::MirrorMissing }
+    fn absence(&self) -> Metric {
+        if self.failed_over.is_some() { Metric::Lost } else { Metric::MirrorMissing }
     }
 
     /// The records that have not arrived. `sent` says of each value whether its producer treats it
@@ -225,7 +225,7 @@ impl Mirrored {
             if is_written {
                 cases.push(Case { harm: self.absence(), value, group: None });
             } else if self.failed_over.is_some() && outcome != Some(Outcome::Aborted) {
-                cases.push(Case { harm: Figure::Failed, value, group: None });
+                cases.push(Case { harm: Metric::Failed, value, group: None });
             }
         }
         cases
@@ -260,9 +260,9 @@ impl Mirrored {
         let is_on_target = |event: &usize| first.is_some_and(|first| first.at.event <= *event);
         let repeated = work.reprocessed.iter().filter(|(_, times)| times.iter().any(is_on_target));
         let case = |harm, value: &u64| Case { harm, value: *value, group: Some(name) };
-        cases.extend(work.skipped.iter().map(|value| case(Figure::Skipped, value)));
-        cases.extend(work.unprocessed.iter().map(|value| case(Figure::Unprocessed, value)));
-        cases.extend(repeated.clone().map(|(value, _)| case(Figure::Reprocessed, value)));
+        cases.extend(work.skipped.iter().map(|value| case(Metric::Skipped, value)));
+        cases.extend(work.unprocessed.iter().map(|value| case(Metric::Unprocessed, value)));
+        cases.extend(repeated.clone().map(|(value, _)| case(Metric::Reprocessed, value)));
 
         // A position is of no use to a group that then gets none of its records.
         let has_continued = first.is_some() || work.unprocessed.is_empty();
@@ -326,7 +326,7 @@ impl Timeline {
             if on_source.contains_key(&value)
                 && times > origins.get(&value).map_or(1, BTreeSet::len)
             {
-                cases.push(Case { harm: Figure::MirrorDuplicated, value, group: None });
+                cases.push(Case { harm: Metric::MirrorDuplicated, value, group: None });
             }
         }
         for (&value, record) in &on_source {
@@ -335,9 +335,9 @@ impl Timeline {
                 continue;
             }
             if record.outcome <= Some(Outcome::Failed) {
-                cases.push(Case { harm: Figure::MirrorAborted, value, group: None });
+                cases.push(Case { harm: Metric::MirrorAborted, value, group: None });
             } else if is_comparable {
-                cases.push(Case { harm: Figure::MirrorExtra, value, group: None });
+                cases.push(Case { harm: Metric::MirrorExtra, value, group: None });
             }
         }
 
@@ -351,7 +351,7 @@ impl Timeline {
 
         for (value, times) in copies {
             if times > 1 {
-                cases.push(Case { harm: Figure::Duplicated, value, group: None });
+                cases.push(Case { harm: Metric::Duplicated, value, group: None });
             }
         }
 
@@ -369,15 +369,15 @@ impl Timeline {
             missing: missing.len() as u64,
             rpo_ms: rpo_ms(&on_source, &missing),
             rto_ms: longest_rto_ms(&groups),
-            skipped: total_of_groups(Figure::Skipped),
-            repeated: total_of_groups(Figure::Reprocessed),
+            skipped: total_of_groups(Metric::Skipped),
+            repeated: total_of_groups(Metric::Reprocessed),
             reprocessed: groups.iter().map(|group| group.reprocessed).reduce(u64::strict_add),
-            unprocessed: total_of_groups(Figure::Unprocessed),
-            unconfirmed: mirror.failed_over.map(|_| total(Figure::Failed)),
-            duplicated: total(Figure::MirrorDuplicated),
-            held_again: total(Figure::Duplicated),
-            aborted: total(Figure::MirrorAborted),
-            extra: if is_comparable { Some(total(Figure::MirrorExtra)) } else { None },
+            unprocessed: total_of_groups(Metric::Unprocessed),
+            unconfirmed: mirror.failed_over.map(|_| total(Metric::Failed)),
+            duplicated: total(Metric::MirrorDuplicated),
+            held_again: total(Metric::Duplicated),
+            aborted: total(Metric::MirrorAborted),
+            extra: if is_comparable { Some(total(Metric::MirrorExtra)) } else { None },
             groups,
             cases,
         })

@@ -251,7 +251,7 @@ impl Timeline {
         })
     }
 
-    /// The value of [`Figure::Throughput`](crate::Figure::Throughput), rounded. `None` if nothing
+    /// The value of [`Metric::Throughput`](crate::Metric::Throughput), rounded. `None` if nothing
     /// was acknowledged. Records of the past do not count.
     pub fn throughput(&self) -> Option<u64> {
         let mut acked = 0_u64;

@@ -1,4 +1,4 @@
-//! Short scripts of events, and the figures that follow from them.
+//! Short scripts of events, and the metrics that follow from them.
 //!
 //! Each step is a second, a verb and its arguments. Records are named by their values, and a value
 //! is also its offset. `a` and `b` are the two partitions of a topic. `there` is the copy of `a` on
@@ -105,8 +105,8 @@ fn outages(script: &str) -> Vec<Vec<u64>> {
     after(script).write_outages().into_iter().map(seconds).collect()
 }
 
-fn groups(script: &str) -> GroupFigures {
-    after(script).complete_figures(GroupFigures::default())
+fn groups(script: &str) -> GroupMetrics {
+    after(script).complete_metrics(GroupMetrics::default())
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn a_failover_loses_skips_and_reprocesses_records() {
         7 held 0, 7 held 1, 7 held 2, 8 ends";
     let target = after(script).failover().unwrap();
     let harmed = Vec::from_iter(target.cases.iter().map(|it| (it.harm, it.value)));
-    assert_eq!(harmed, [(Figure::Lost, 3), (Figure::Skipped, 1), (Figure::Reprocessed, 0)]);
+    assert_eq!(harmed, [(Metric::Lost, 3), (Metric::Skipped, 1), (Metric::Reprocessed, 0)]);
 }
 
 #[test]

@@ -101,7 +101,7 @@ impl DiskUse {
 /// The rebalances and commits of one group, or of all groups together. Their harm is in the account
 /// of the run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct GroupFigures {
+pub struct GroupMetrics {
     /// All groups are share groups, which have no owners, no generations and no windows.
     pub are_all_shared: bool,
     /// Generations in which a member received a new assignment.

@@ -16,12 +16,12 @@ use crate::{JudgedRun, ResultReport};
 /// The number of its last lines of output that a report keeps.
 const OUTPUT_LINES: usize = 5;
 
-/// The machines that run one command on one topic. The figures count the records of the final read.
+/// The machines that run one command on one topic. The metrics count the records of the final read.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Application {
     pub name: String,
     pub topic: String,
-    /// False without a `processed` pattern. The four figures are then zero.
+    /// False without a `processed` pattern. The four metrics are then zero.
     pub is_measured: bool,
     pub processed: u64,
     pub reprocessed: u64,
@@ -111,10 +111,10 @@ impl Application {
         Some(Text::say("problem-unmatched", json!({ "name": name, "topic": topic })))
     }
 
-    /// One sentence with its figures and remarks.
+    /// One sentence with its metrics and remarks.
     pub fn summary(&self) -> String {
         let Application { name, topic, reprocessed, skipped, unprocessed, .. } = self;
-        let figures = if self.is_measured {
+        let metrics = if self.is_measured {
             format!(
                 "{name} processed {} of {topic}, {reprocessed} of them more than once. It skipped \
              {skipped}, and never reached {unprocessed}.",
@@ -126,7 +126,7 @@ impl Application {
 
         let is_of_producer = |remark: &String| remark.starts_with("sends with");
         let has_several = self.remarks.iter().filter(|it| is_of_producer(it)).count() > 1;
-        self.remarks.iter().fold(figures, |text, remark| {
+        self.remarks.iter().fold(metrics, |text, remark| {
             let subject =
                 if has_several && is_of_producer(remark) { "One of its producers" } else { "It" };
             format!("{text} {subject} {remark}.")
@@ -164,7 +164,7 @@ pub(crate) fn tell(run: &Run<'_>, judged: &mut JudgedRun) {
         // Missing output matters more than a repetition, unless a loss or missed input explains it.
         let missed = application.skipped + application.unprocessed;
         if let Some(topic) = short_topic
-            && missed + judged.figures.counts.lost_or_unreadable == 0
+            && missed + judged.metrics.counts.lost_or_unreadable == 0
         {
             let harm = ProgramHarm::Missing { topic: Name::of(topic) };
             if let Some(story) = explain_program(run, service, harm) {

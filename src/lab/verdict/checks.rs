@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use faultline_account::{Account, Figures, Harm, Servers, View};
+use faultline_account::{Account, Harm, Metrics, Servers, View};
 use faultline_judge::breach::Breach;
 use faultline_judge::check::{Anomaly, Evidence};
 use faultline_judge::{Cause, Class, Damage, Finding, Rule, Ruling, RunOutcome};
@@ -11,7 +11,7 @@ use faultline_protocol::defect::{Defect, Defects};
 use faultline_scenario::metric_info;
 use faultline_statement::Fact;
 use faultline_statement::words::Language;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use serde::Serialize;
 
 use crate::Bug;
@@ -79,17 +79,17 @@ impl Checks {
     }
 
     /// See [`JudgedRun::measured`](crate::JudgedRun::measured).
-    pub(crate) fn measured(&self, figures: &Figures, name: &str) -> Option<u64> {
+    pub(crate) fn measured(&self, metrics: &Metrics, name: &str) -> Option<u64> {
         let name = metric_info(name).unwrap_or_else(|| panic!("there is no metric `{name}`")).name;
         match Damage::named(name) {
-            None => figures.get(name.parse().expect("all other metrics are figures")),
+            None => metrics.get(name.parse().expect("all other metrics are metrics")),
             Some(Damage::Violation(rule)) => {
                 let violations = self.violations.iter().find(|report| report.name == rule);
                 Some(violations.map_or(0, |report| report.count))
             }
             Some(Damage::Anomaly(anomaly)) => {
                 let cases = self.anomalies.get(&anomaly).copied().unwrap_or(0);
-                if cases > 0 || could_show(figures, anomaly) { Some(cases) } else { None }
+                if cases > 0 || could_show(metrics, anomaly) { Some(cases) } else { None }
             }
         }
     }
@@ -126,15 +126,15 @@ impl Checks {
 
     /// Whether acknowledged records were lost, skipped by a group or duplicated. Each kind that the
     /// run has comes with the worst ruling on it, and the worst come first.
-    pub fn harmed_records<'a>(&'a self, figures: &'a Figures) -> Vec<(Harm, Option<&'a Ruling>)> {
+    pub fn harmed_records<'a>(&'a self, metrics: &'a Metrics) -> Vec<(Harm, Option<&'a Ruling>)> {
         let mut kinds = Vec::new();
-        if figures.counts.acked_and_gone > 0 {
-            kinds.push((Harm::Lost, figures.loss.as_ref()));
+        if metrics.counts.acked_and_gone > 0 {
+            kinds.push((Harm::Lost, metrics.loss.as_ref()));
         }
-        if figures.group_counts.skipped > 0 {
+        if metrics.group_counts.skipped > 0 {
             kinds.push((Harm::Skipped, self.worst_ruling(Rule::SkippedRecord.into())));
         }
-        if figures.shown_in(View::SOURCE, Figure::Duplicated) > 0 {
+        if metrics.shown_in(View::SOURCE, Metric::Duplicated) > 0 {
             kinds.push((Harm::Duplicated, self.worst_ruling(Anomaly::Duplicate.into())));
         }
 
@@ -160,11 +160,11 @@ pub fn kind_of_defect(ruling: &Ruling) -> &'static str {
     }
 }
 
-fn could_show(figures: &Figures, anomaly: Anomaly) -> bool {
+fn could_show(metrics: &Metrics, anomaly: Anomaly) -> bool {
     match anomaly {
-        Anomaly::LostWrite | Anomaly::Unseen | Anomaly::LostLatest => figures.counts.acked > 0,
+        Anomaly::LostWrite | Anomaly::Unseen | Anomaly::LostLatest => metrics.counts.acked > 0,
         // The check follows processes, so it does not see what a group skips across a restart.
-        Anomaly::TombstoneMissed => figures.shown(Figure::Skipped) == 0,
+        Anomaly::TombstoneMissed => metrics.shown(Metric::Skipped) == 0,
         _ => true,
     }
 }

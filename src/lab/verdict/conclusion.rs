@@ -7,13 +7,13 @@
 
 use std::cmp::Reverse;
 
-use faultline_account::{Account, Figures, Harm, Servers};
+use faultline_account::{Account, Harm, Metrics, Servers};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Finding, Rule, Ruling};
 use faultline_scenario::{Comparison, Expectation, Scenario, Target};
 use faultline_statement::Fact;
 use faultline_statement::words::{Language, Text, count};
-use faultline_timeline::{End, Figure, seconds};
+use faultline_timeline::{End, Metric, seconds};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -86,7 +86,7 @@ pub struct Conclusion {
 pub(crate) struct Facts<'a> {
     pub scenario: &'a Scenario,
     pub account: &'a Account<'a>,
-    pub figures: Figures,
+    pub metrics: Metrics,
     pub checks: Checks,
     pub faults: Vec<FaultReport>,
     pub applications: Vec<Application>,
@@ -152,7 +152,7 @@ impl Conclusion {
             unnamed_defects,
             broken_rule: broken_rule(facts, &expectations).cloned(),
             warning: warning(facts, late_faults),
-            note: note_on_deleted(&facts.figures, &expectations),
+            note: note_on_deleted(&facts.metrics, &expectations),
             expectations,
         }
     }
@@ -235,7 +235,7 @@ impl Conclusion {
     pub fn repeated_outputs(&self) -> u64 {
         let failed = self.expectations.iter().filter(|claim| claim.has_failed());
         failed
-            .filter(|claim| claim.figure == Some(Figure::Redundant))
+            .filter(|claim| claim.metric == Some(Metric::Redundant))
             .map(|claim| claim.actual)
             .sum()
     }
@@ -250,9 +250,9 @@ impl Facts<'_> {
             let is_seen = self.account.servers == Servers::Model
                 || faultline_judge::is_seen_on_kafka(&expectation.metric);
             let state = &self.account.outcome.state;
-            let is_hidden_by_client = expectation.metric.parse().is_ok_and(|figure: Figure| {
-                (state.has_unseen_commits && figure.is_of_commit_failures())
-                    || (state.has_unseen_attempts && figure == Figure::Unknown)
+            let is_hidden_by_client = expectation.metric.parse().is_ok_and(|metric: Metric| {
+                (state.has_unseen_commits && metric.is_of_commit_failures())
+                    || (state.has_unseen_attempts && metric == Metric::Unknown)
             });
             if is_seen && !is_hidden_by_client {
                 observed.push(expectation.clone());
@@ -261,19 +261,19 @@ impl Facts<'_> {
             }
         }
 
-        let none_of = |figure: Figure| Expectation {
-            metric: figure.name().to_owned(),
+        let none_of = |metric: Metric| Expectation {
+            metric: metric.name().to_owned(),
             topic: None,
             cluster: None,
             compare: Comparison::Eq,
             value: 0,
         };
         if self.implies_right_results() {
-            observed.push(none_of(Figure::WrongResults));
+            observed.push(none_of(Metric::WrongResults));
         }
         let has_hang = self.has_ended_in_hang() || self.has_unexpected_hung_reader();
-        if has_hang && observed.iter().all(|claim| claim.metric != Figure::Hung.name()) {
-            observed.push(none_of(Figure::Hung));
+        if has_hang && observed.iter().all(|claim| claim.metric != Metric::Hung.name()) {
+            observed.push(none_of(Metric::Hung));
         }
         (observed, not_observed)
     }
@@ -289,7 +289,7 @@ impl Facts<'_> {
 
     /// Whether a producer that hangs has kept the run from its final read.
     pub fn has_ended_in_hang(&self) -> bool {
-        self.account.outcome.end != End::Complete && self.figures.shown(Figure::Hung) > 0
+        self.account.outcome.end != End::Complete && self.metrics.shown(Metric::Hung) > 0
     }
 
     /// Whether a consumer hangs, although the file does not expect that. A file expects it if it
@@ -297,7 +297,7 @@ impl Facts<'_> {
     /// a known defect is judged as that.
     fn has_unexpected_hung_reader(&self) -> bool {
         let signs =
-            [Figure::Unprocessed.name(), Rule::StuckConsumer.name(), Rule::StuckGroup.name()];
+            [Metric::Unprocessed.name(), Rule::StuckConsumer.name(), Rule::StuckGroup.name()];
         let mut expectations = self.account.variant.expect.iter();
         let is_expected = expectations.any(|expected| {
             signs.contains(&expected.metric.as_str()) && !expected.compare.holds(0, expected.value)
@@ -317,7 +317,7 @@ impl Facts<'_> {
     fn implies_right_results(&self) -> bool {
         let mut expectations = self.account.variant.expect.iter();
         self.results().any(|result| result.is_right.is_some() || result.topic.is_none())
-            && expectations.all(|claim| claim.metric != Figure::WrongResults.name())
+            && expectations.all(|claim| claim.metric != Metric::WrongResults.name())
     }
 
     fn results(&self) -> impl Iterator<Item = &ResultReport> {
@@ -377,7 +377,7 @@ impl LateFaults {
         let Account { variant, outcome, .. } = *facts.account;
         // Nobody knows when a command or a mirror has ended its work.
         let has_work_ended = outcome.end == End::Complete
-            && facts.figures.counts.unprocessed == 0
+            && facts.metrics.counts.unprocessed == 0
             && !variant.has_commands()
             && variant.mirror.is_none();
         if !has_work_ended {
@@ -410,7 +410,7 @@ impl LateFaults {
 fn last_crash_with_work_left(facts: &Facts<'_>) -> Option<u64> {
     let Account { variant, outcome, .. } = *facts.account;
     let planned = variant.producers().map(|(_, load, _)| load.records).fold(0, u64::saturating_add);
-    if facts.figures.shown(Figure::Sent) >= planned {
+    if facts.metrics.shown(Metric::Sent) >= planned {
         return None;
     }
 
@@ -465,11 +465,11 @@ fn defect_problems(
 
     // A record that a consumer has read before its loss is in no anomaly.
     let found = facts.checks.worst_defect().and_then(|worst| worst.ruling.severity());
-    if let Some(loss) = &facts.figures.loss
+    if let Some(loss) = &facts.metrics.loss
         && loss.severity() > found
         && !expects_loss(facts, expectations)
     {
-        let amount = facts.figures.counts.acked_and_gone;
+        let amount = facts.metrics.counts.acked_and_gone;
         problems.push(Text::new(|language| {
             let ruling = ruling_in(loss, facts.checks.bug, language);
             language.say("problem-loss", json!({ "amount": amount, "ruling": ruling }))
@@ -511,7 +511,7 @@ fn with_evidence(Finding { rule, count, ruling, first, .. }: &Finding, bug: Bug)
 fn unnamed_defects(facts: &Facts<'_>, expectations: &[ExpectationReport]) -> Vec<Finding> {
     let mut losses = Vec::new();
     if expects_loss(facts, expectations)
-        && let Some(ruling) = &facts.figures.loss
+        && let Some(ruling) = &facts.metrics.loss
     {
         losses.push(ruling);
     }
@@ -541,14 +541,14 @@ fn unnamed_defects(facts: &Facts<'_>, expectations: &[ExpectationReport]) -> Vec
 /// Whether the scenario expects `lost` to be above zero. That never excuses a bug of the simulated
 /// Kafka, which is one in a run without any defect.
 fn expects_loss(facts: &Facts<'_>, expectations: &[ExpectationReport]) -> bool {
-    let is_bug = facts.figures.loss.as_ref().is_some_and(Ruling::is_bug);
+    let is_bug = facts.metrics.loss.as_ref().is_some_and(Ruling::is_bug);
     if is_bug && facts.account.variant.cluster.defects.is_empty() {
         return false;
     }
 
     let mut of_run =
         expectations.iter().filter(|claim| claim.topic.is_none() && claim.cluster.is_none());
-    of_run.any(|claim| claim.is_positive && claim.figure == Some(Figure::Lost))
+    of_run.any(|claim| claim.is_positive && claim.metric == Some(Metric::Lost))
 }
 
 /// See [`Conclusion::broken_rule`].
@@ -557,7 +557,7 @@ fn broken_rule<'a>(
     expectations: &[ExpectationReport],
 ) -> Option<&'a Finding> {
     let worst = facts.checks.worst_defect();
-    if let Some((_, ruling)) = facts.checks.harmed_records(&facts.figures).first() {
+    if let Some((_, ruling)) = facts.checks.harmed_records(&facts.metrics).first() {
         let of_records = ruling.and_then(Ruling::severity);
         return worst.filter(|worst| worst.ruling.severity() > of_records);
     }
@@ -569,7 +569,7 @@ fn broken_rule<'a>(
         // A cluster without its metadata is of no use, even if the run's own clients are done.
         Damage::Violation(_) if finding.ruling.cause() == Some(Cause::MetadataLost) => true,
         Damage::Violation(_) => {
-            facts.figures.counts.sent == 0
+            facts.metrics.counts.sent == 0
                 || expectations
                     .iter()
                     .any(|claim| claim.is_positive && claim.damage == Some(finding.rule))
@@ -582,13 +582,13 @@ fn broken_rule<'a>(
 }
 
 /// See [`Conclusion::note`].
-fn note_on_deleted(figures: &Figures, expectations: &[ExpectationReport]) -> Option<String> {
-    let of_loss = expectations.iter().rfind(|claim| claim.figure == Some(Figure::Lost))?;
-    if figures.counts.deleted == 0 || figures.has_failed_over() || of_loss.cluster.is_some() {
+fn note_on_deleted(metrics: &Metrics, expectations: &[ExpectationReport]) -> Option<String> {
+    let of_loss = expectations.iter().rfind(|claim| claim.metric == Some(Metric::Lost))?;
+    if metrics.counts.deleted == 0 || metrics.has_failed_over() || of_loss.cluster.is_some() {
         return None;
     }
 
-    let records = count(figures.counts.deleted, "record");
+    let records = count(metrics.counts.deleted, "record");
     Some(format!(
         "`lost` does not count the {records} that retention or a client removed; `deleted` does"
     ))

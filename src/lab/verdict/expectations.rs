@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use faultline_account::{Counts, Figures, Harm, View};
+use faultline_account::{Counts, Harm, Metrics, View};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Rule, Ruling};
 use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric_info};
 use faultline_statement::words::{Language, Text};
-use faultline_timeline::{Figure, seconds};
+use faultline_timeline::{Metric, seconds};
 use faultline_world::name::Name;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize};
@@ -154,7 +154,7 @@ pub struct ExpectationReport {
     pub cluster: Option<&'static str>,
     /// The metric, unless it is the name of a check.
     #[serde(skip)]
-    pub figure: Option<Figure>,
+    pub metric: Option<Metric>,
     /// The violation or anomaly that the metric counts, if it does so for the whole run.
     #[serde(skip)]
     pub damage: Option<Damage>,
@@ -192,82 +192,81 @@ impl ExpectationReport {
         are_faults_too_late: bool,
     ) -> ExpectationReport {
         let Expectation { ref topic, cluster, compare, value, .. } = *expectation;
-        let figures = &facts.figures;
-        let metric = metric_info(&expectation.metric).expect("the reader knows every metric");
-        let figure = metric.name.parse::<Figure>().ok();
-        let view = view_of(expectation, figure, figures);
+        let metrics = &facts.metrics;
+        let info = metric_info(&expectation.metric).expect("the reader knows every metric");
+        let metric = info.name.parse::<Metric>().ok();
+        let view = view_of(expectation, metric, metrics);
 
-        let measured = match figure {
-            Some(figure) => figures.get_in(view, figure),
-            None => facts.checks.measured(figures, metric.name),
+        let measured = match metric {
+            Some(metric) => metrics.get_in(view, metric),
+            None => facts.checks.measured(metrics, info.name),
         };
         let actual = measured.unwrap_or(0);
         let holds = compare.holds(actual, value);
-        let unread = unread_records(figures, view, figure);
-        let limits_polls = Anomaly::named(metric.name).is_some_and(Anomaly::is_about_polls)
+        let unread = unread_records(metrics, view, metric);
+        let limits_polls = Anomaly::named(info.name).is_some_and(Anomaly::is_about_polls)
             && !compare.holds(u64::MAX, value);
-        let has_share_group = figures.get(Figure::Exhausted).is_some();
+        let has_share_group = metrics.get(Metric::Exhausted).is_some();
 
-        let check = if facts.has_ended_in_hang() && !figure.is_some_and(is_known_in_hang) {
+        let check = if facts.has_ended_in_hang() && !metric.is_some_and(is_known_in_hang) {
             Check::Unchecked(Obstacle::ClientHangs)
-        } else if metric.name == Rule::KeyMoved.name() && !facts.account.variant.keys_stay() {
+        } else if info.name == Rule::KeyMoved.name() && !facts.account.variant.keys_stay() {
             Check::Unchecked(Obstacle::KeysMayMove)
-        } else if metric.name == Rule::BrokenPromise.name() && facts.account.outcome.seen.is_none()
-        {
+        } else if info.name == Rule::BrokenPromise.name() && facts.account.outcome.seen.is_none() {
             Check::Unchecked(Obstacle::NotCalm)
         } else if measured.is_none() {
-            Check::Unchecked(obstacle_to(figures, view, figure))
+            Check::Unchecked(obstacle_to(metrics, view, metric))
         } else if (actual..=actual + unread).any(|possible| compare.holds(possible, value) != holds)
         {
             Check::Unchecked(Obstacle::Unreadable(unread))
-        } else if let Some(group) = unfinished_group(facts, figures, view, figure)
+        } else if let Some(group) = unfinished_group(facts, metrics, view, metric)
             && !is_decided_from(actual, compare, value)
         {
             Check::Unchecked(Obstacle::GroupNotDone(group))
         } else if !holds {
             Check::Failed
-        } else if actual > 0 && !compare.holds(u64::MAX, value) && has_not_ended(facts, figure) {
+        } else if actual > 0 && !compare.holds(u64::MAX, value) && has_not_ended(facts, metric) {
             Check::Unchecked(Obstacle::NeverEnded)
-        } else if let Some(records) = unread_waits(figures, view, figure)
+        } else if let Some(records) = unread_waits(metrics, view, metric)
             && !compare.holds(u64::MAX, value)
         {
             Check::Unchecked(Obstacle::Unreadable(records))
         } else if limits_polls && has_share_group {
             Check::Unchecked(Obstacle::ShareGroupUnseen)
-        } else if are_faults_too_late && figure.is_some_and(|it| is_of_service(figures, it)) {
+        } else if are_faults_too_late && metric.is_some_and(|it| is_of_service(metrics, it)) {
             Check::Unchecked(Obstacle::FaultsTooLate)
         } else {
             Check::Met
         };
 
-        let damage = match (view, figure) {
+        let damage = match (view, metric) {
             // An expectation about one topic must not excuse a bug in another.
             (View::Topic(_), _) => None,
-            (View::SOURCE, Some(Figure::Duplicated)) => Some(Anomaly::Duplicate.into()),
-            _ => Damage::named(metric.name),
+            (View::SOURCE, Some(Metric::Duplicated)) => Some(Anomaly::Duplicate.into()),
+            _ => Damage::named(info.name),
         };
 
         let mut known_defects = BTreeSet::new();
         if matches!(check, Check::Failed | Check::Unchecked(Obstacle::Unreadable(_))) {
-            let (causes, amount) = damage_of_known_defects(facts, view, metric.name);
+            let (causes, amount) = damage_of_known_defects(facts, view, info.name);
             let rest = (actual + unread).saturating_sub(amount);
             if compare.holds(0, value) && compare.holds(rest, value) {
                 known_defects = causes;
             }
         }
 
-        let is_short = figure == Some(Figure::Distinct) && check == Check::Failed;
+        let is_short = metric == Some(Metric::Distinct) && check == Check::Failed;
         ExpectationReport {
-            name: metric.name,
+            name: info.name,
             topic: topic.clone(),
             cluster: cluster.map(Side::name),
-            figure,
+            metric,
             damage,
-            harm: harm_counted_by(metric.name, cluster, figures),
+            harm: harm_counted_by(info.name, cluster, metrics),
             view,
             compare,
             value,
-            expected: format!("{compare} {}", metric.format_value(value)),
+            expected: format!("{compare} {}", info.format_value(value)),
             actual,
             missing: if is_short { value.saturating_sub(actual) } else { 0 },
             check,
@@ -332,11 +331,11 @@ impl ExpectationReport {
 
 /// The known defects of Kafka to which the judge has traced a part of a metric, and that part.
 fn damage_of_known_defects(facts: &Facts<'_>, view: View, metric: &str) -> (BTreeSet<Cause>, u64) {
-    let kinds = match metric.parse::<Figure>() {
-        Ok(Figure::Lost) => vec![Harm::Lost, Harm::UnreadableRecords],
-        Ok(Figure::UnreadableRecords) => vec![Harm::UnreadableRecords],
-        Ok(Figure::Duplicated) => vec![Harm::Duplicated],
-        // No other figure is a sum of cases that each have a ruling.
+    let kinds = match metric.parse::<Metric>() {
+        Ok(Metric::Lost) => vec![Harm::Lost, Harm::UnreadableRecords],
+        Ok(Metric::UnreadableRecords) => vec![Harm::UnreadableRecords],
+        Ok(Metric::Duplicated) => vec![Harm::Duplicated],
+        // No other metric is a sum of cases that each have a ruling.
         Ok(_) => Vec::new(),
         Err(_) => Vec::from_iter(Damage::named(metric).map(|rule| Harm::Rule(rule, None))),
     };
@@ -355,11 +354,11 @@ fn damage_of_known_defects(facts: &Facts<'_>, view: View, metric: &str) -> (BTre
 /// A group that was not done at the end, and that could still raise this count.
 fn unfinished_group(
     facts: &Facts<'_>,
-    figures: &Figures,
+    metrics: &Metrics,
     view: View,
-    figure: Option<Figure>,
+    metric: Option<Metric>,
 ) -> Option<Name> {
-    if !matches!(figure?, Figure::Skipped | Figure::Reprocessed | Figure::Repeated) {
+    if !matches!(metric?, Metric::Skipped | Metric::Reprocessed | Metric::Repeated) {
         return None;
     }
 
@@ -370,8 +369,8 @@ fn unfinished_group(
     };
     // A group that has processed every record can no longer skip one.
     let can_raise = |group: &Name| {
-        let mut readings = figures.consumers.partitions.iter();
-        figure != Some(Figure::Skipped)
+        let mut readings = metrics.consumers.partitions.iter();
+        metric != Some(Metric::Skipped)
             || readings.any(|it| it.group == **group && it.unprocessed > 0)
     };
     let unfinished = facts.account.outcome.timeline.unfinished_groups();
@@ -388,21 +387,21 @@ fn is_decided_from(least: u64, compare: Comparison, value: u64) -> bool {
     higher.iter().all(|possible| compare.holds(*possible, value) == compare.holds(least, value))
 }
 
-/// Whether a figure needs neither the healing nor the final read.
-fn is_known_in_hang(figure: Figure) -> bool {
-    use Figure::*;
-    matches!(figure, Hung | FatalError | Sent | Acked | WriteOutage | LongestWriteOutage)
+/// Whether a metric needs neither the healing nor the final read.
+fn is_known_in_hang(metric: Metric) -> bool {
+    use Metric::*;
+    matches!(metric, Hung | FatalError | Sent | Acked | WriteOutage | LongestWriteOutage)
 }
 
 /// Without a selector, an expectation is about the cluster that the clients use at the end.
-fn is_on_target(cluster: Option<Side>, figures: &Figures) -> bool {
-    cluster.map_or(figures.has_failed_over(), |side| side == Side::Target)
+fn is_on_target(cluster: Option<Side>, metrics: &Metrics) -> bool {
+    cluster.map_or(metrics.has_failed_over(), |side| side == Side::Target)
 }
 
-fn view_of(expectation: &Expectation, figure: Option<Figure>, figures: &Figures) -> View {
+fn view_of(expectation: &Expectation, metric: Option<Metric>, metrics: &Metrics) -> View {
     if let Some(topic) = &expectation.topic {
         View::topic(topic)
-    } else if is_on_target(expectation.cluster, figures) || figure.is_some_and(Figure::is_of_mirror)
+    } else if is_on_target(expectation.cluster, metrics) || metric.is_some_and(Metric::is_of_mirror)
     {
         View::TARGET
     } else {
@@ -411,54 +410,54 @@ fn view_of(expectation: &Expectation, figure: Option<Figure>, figures: &Figures)
 }
 
 /// A mirror's target has no counts of its own, so it gets those of the source.
-fn counts_in(figures: &Figures, view: View) -> Counts {
+fn counts_in(metrics: &Metrics, view: View) -> Counts {
     match view {
-        View::Topic(name) if let Some(topic) = figures.topics.get(name.as_str()) => topic.counts,
-        View::Topic(_) | View::Cluster(_) => figures.counts,
+        View::Topic(name) if let Some(topic) = metrics.topics.get(name.as_str()) => topic.counts,
+        View::Topic(_) | View::Cluster(_) => metrics.counts,
     }
 }
 
-/// The number of records by which a figure may be too low, because nobody has read them.
-fn unread_records(figures: &Figures, view: View, figure: Option<Figure>) -> u64 {
-    let counts = counts_in(figures, view);
-    match figure {
+/// The number of records by which a metric may be too low, because nobody has read them.
+fn unread_records(metrics: &Metrics, view: View, metric: Option<Metric>) -> u64 {
+    let counts = counts_in(metrics, view);
+    match metric {
         _ if view == View::TARGET => 0,
         // These count only records that the final read has shown to be there, or to be gone.
-        Some(Figure::Lost | Figure::Redundant) => counts.unreadable,
-        Some(Figure::Unprocessed | Figure::Skipped) => unreadable_of_groups(figures, view),
+        Some(Metric::Lost | Metric::Redundant) => counts.unreadable,
+        Some(Metric::Unprocessed | Metric::Skipped) => unreadable_of_groups(metrics, view),
         // Only a read shows that a record is in the log twice.
-        Some(Figure::Duplicated | Figure::Repeated) => counts.unreadable + counts.deleted_unread,
+        Some(Metric::Duplicated | Metric::Repeated) => counts.unreadable + counts.deleted_unread,
         _ => 0,
     }
 }
 
-/// The unreadable records, if a figure is the longest wait of a record. It leaves theirs out.
-fn unread_waits(figures: &Figures, view: View, figure: Option<Figure>) -> Option<u64> {
-    let records = match figure? {
+/// The unreadable records, if a metric is the longest wait of a record. It leaves theirs out.
+fn unread_waits(metrics: &Metrics, view: View, metric: Option<Metric>) -> Option<u64> {
+    let records = match metric? {
         _ if view == View::TARGET => 0,
-        Figure::ProcessingDelay | Figure::Late => unreadable_of_groups(figures, view),
-        Figure::ReadDelay => counts_in(figures, view).unreadable,
+        Metric::ProcessingDelay | Metric::Late => unreadable_of_groups(metrics, view),
+        Metric::ReadDelay => counts_in(metrics, view).unreadable,
         _ => 0,
     };
     if records > 0 { Some(records) } else { None }
 }
 
 /// The unreadable records of the topics that some group reads.
-fn unreadable_of_groups(figures: &Figures, view: View) -> u64 {
-    let all = counts_in(figures, view).unreadable;
+fn unreadable_of_groups(metrics: &Metrics, view: View) -> u64 {
+    let all = counts_in(metrics, view).unreadable;
     if matches!(view, View::Topic(_)) {
         return all;
     }
 
-    let has_no_group = |name: &str| figures.get_in(View::topic(name), Figure::Processed).is_none();
-    let without_group = figures.topics.iter().filter(|(name, _)| has_no_group(name));
+    let has_no_group = |name: &str| metrics.get_in(View::topic(name), Metric::Processed).is_none();
+    let without_group = metrics.topics.iter().filter(|(name, _)| has_no_group(name));
     all - without_group.map(|(_, topic)| topic.counts.unreadable).sum::<u64>()
 }
 
-/// Whether a figure is a time that would have grown, if the run had waited longer for progress.
-fn has_not_ended(facts: &Facts<'_>, figure: Option<Figure>) -> bool {
-    use Figure::*;
-    let of_progress: &[Rule] = match figure {
+/// Whether a metric is a time that would have grown, if the run had waited longer for progress.
+fn has_not_ended(facts: &Facts<'_>, metric: Option<Metric>) -> bool {
+    use Metric::*;
+    let of_progress: &[Rule] = match metric {
         Some(UnderReplicated) => &[Rule::Liveness],
         Some(ProcessingDelay | Stall | Stalled | Rebalancing | ReadDelay) => {
             &[Rule::StuckGroup, Rule::StuckConsumer]
@@ -469,17 +468,17 @@ fn has_not_ended(facts: &Facts<'_>, figure: Option<Figure>) -> bool {
 }
 
 /// See [`ExpectationReport::harm`].
-fn harm_counted_by(metric: &str, cluster: Option<Side>, figures: &Figures) -> Option<Harm> {
-    let has_duplicates = figures.shown_in(View::SOURCE, Figure::Duplicated) > 0;
-    let harm = match metric.parse::<Figure>() {
-        Ok(Figure::Repeated) if has_duplicates => Harm::Duplicated,
-        Ok(Figure::Repeated) => Harm::Reprocessed,
-        Ok(figure) => Harm::of(figure)?,
+fn harm_counted_by(metric: &str, cluster: Option<Side>, metrics: &Metrics) -> Option<Harm> {
+    let has_duplicates = metrics.shown_in(View::SOURCE, Metric::Duplicated) > 0;
+    let harm = match metric.parse::<Metric>() {
+        Ok(Metric::Repeated) if has_duplicates => Harm::Duplicated,
+        Ok(Metric::Repeated) => Harm::Reprocessed,
+        Ok(metric) => Harm::of(metric)?,
         Err(_) => Harm::Rule(Damage::named(metric)?, None),
     };
 
-    let has_failed_over = figures.has_failed_over();
-    let is_on_target = is_on_target(cluster, figures);
+    let has_failed_over = metrics.has_failed_over();
+    let is_on_target = is_on_target(cluster, metrics);
     match harm.counted_as() {
         Harm::MirrorMissing if has_failed_over => Some(Harm::Lost),
         Harm::Lost if is_on_target && !has_failed_over => Some(Harm::MirrorMissing),
@@ -490,17 +489,17 @@ fn harm_counted_by(metric: &str, cluster: Option<Side>, figures: &Figures) -> Op
     }
 }
 
-/// The reason why a metric was not measured. `figure` is `None` for a check.
-fn obstacle_to(figures: &Figures, view: View, figure: Option<Figure>) -> Obstacle {
-    use Figure::*;
-    let counts = counts_in(figures, view);
+/// The reason why a metric was not measured. `metric` is `None` for a check.
+fn obstacle_to(metrics: &Metrics, view: View, metric: Option<Metric>) -> Obstacle {
+    use Metric::*;
+    let counts = counts_in(metrics, view);
     let has_group = match view {
-        View::Topic(_) => figures.get_in(view, Processed).is_some(),
-        View::Cluster(_) => figures.groups.is_some(),
+        View::Topic(_) => metrics.get_in(view, Processed).is_some(),
+        View::Cluster(_) => metrics.groups.is_some(),
     };
 
-    match figure {
-        Some(Rto) if figures.has_failed_over() && has_group => Obstacle::NoRecovery,
+    match metric {
+        Some(Rto) if metrics.has_failed_over() && has_group => Obstacle::NoRecovery,
         Some(Rto | ReadDelay) => Obstacle::NotMeasured,
         Some(Lost) if counts.sent == 0 => Obstacle::NothingSent,
         Some(WriteOutage | LongestWriteOutage) => Obstacle::NoProducerWaits,
@@ -508,15 +507,15 @@ fn obstacle_to(figures: &Figures, view: View, figure: Option<Figure>) -> Obstacl
         Some(CommittedLag | FinalLag | CommitOutage | FailedCommits) if has_group => {
             Obstacle::NoCommit
         }
-        Some(figure) if figure.is_of_service() && !has_group => Obstacle::NoGroup,
+        Some(metric) if metric.is_of_service() && !has_group => Obstacle::NoGroup,
         _ => Obstacle::NotMeasured,
     }
 }
 
 /// Without a group, only the log can repeat or reorder records.
-fn is_of_service(figures: &Figures, figure: Figure) -> bool {
-    figure.is_of_service()
-        && (figures.groups.is_some() || !matches!(figure, Figure::Repeated | Figure::Reordered))
+fn is_of_service(metrics: &Metrics, metric: Metric) -> bool {
+    metric.is_of_service()
+        && (metrics.groups.is_some() || !matches!(metric, Metric::Repeated | Metric::Reordered))
 }
 
 /// Says what to change if an expectation could not be checked.

@@ -22,10 +22,10 @@ pub struct Effect {
 /// What a change has to reach on every seed, so that it is a fix.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 pub struct Goal {
-    /// The figure in question. Its amount is zero while it keeps its limit, if it has one.
+    /// The metric in question. Its amount is zero while it keeps its limit, if it has one.
     pub harm: Harm,
     /// The file fails, and has to pass. Otherwise it demonstrates harm or expects nothing, and only
-    /// the amount of `figure` has to be zero.
+    /// the amount of `metric` has to be zero.
     pub must_pass: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Goal {
 pub struct TriedChange {
     /// `replication.factor=3`, or `acks=all and min.insync.replicas=2`
     pub change: Text,
-    /// The worst value of the figure in question, or `None` if some seed could not measure it.
+    /// The worst value of the metric in question, or `None` if some seed could not measure it.
     pub worst: Option<u64>,
     pub seeds: usize,
     /// The seeds on which it reached the goal.
@@ -95,7 +95,7 @@ pub enum RemedyKind {
     Fix,
     /// It does too, but it weakens a guarantee, lowers the load, or harms other records.
     Trade,
-    /// No change reaches the goal, and this one lowers the figure on every seed.
+    /// No change reaches the goal, and this one lowers the metric on every seed.
     Closest,
 }
 
@@ -114,7 +114,7 @@ pub struct SmallCopy {
     pub records: u64,
     /// Each has the size and the processing time of all those that it stands for.
     pub is_weighted: bool,
-    /// The last value of the figure in question that is no harm there, if that figure has a limit.
+    /// The last value of the metric in question that is no harm there, if that metric has a limit.
     pub limit: Option<u64>,
     /// The text of its file.
     #[serde(skip)]
@@ -152,7 +152,7 @@ pub enum Causes {
     Sets(Vec<Vec<Factor>>),
 }
 
-/// The experiments on the figure in question.
+/// The experiments on the metric in question.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Experiment {
     /// The harm and the mode that lead the answer.
@@ -163,7 +163,7 @@ pub struct Experiment {
     pub goal: Goal,
     /// If there is one, all further fields are about it.
     pub small_copy: Option<SmallCopy>,
-    /// The seeds on which the unchanged scenario was run, and on how many of them the figure was
+    /// The seeds on which the unchanged scenario was run, and on how many of them the metric was
     /// beyond its limit.
     pub seeds: usize,
     pub recurs: usize,
@@ -172,7 +172,7 @@ pub struct Experiment {
     pub causes: Causes,
     /// The faults that the damage does not need, and that at least double it.
     pub worsened_by: Vec<Factor>,
-    /// The figure on the seed of the run, with all factors and without those that only enlarge it.
+    /// The metric on the seed of the run, with all factors and without those that only enlarge it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enlarged: Option<Effect>,
     /// The best is first.

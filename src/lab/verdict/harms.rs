@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use faultline_account::{Figures, Harm, Total};
+use faultline_account::{Harm, Metrics, Total};
 use faultline_judge::{Class, Finding};
 use faultline_scenario::Variant;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::groups::LATE;
 
 use crate::conclusion::Facts;
@@ -18,8 +18,8 @@ pub(crate) fn named(
     conclusion: &Conclusion,
     question: Option<Question>,
 ) -> Vec<Total> {
-    let figures = &facts.figures;
-    let order = Order::of(figures, &facts.checks, conclusion, question);
+    let metrics = &facts.metrics;
+    let order = Order::of(metrics, &facts.checks, conclusion, question);
 
     let mut kinds: Vec<Harm> =
         order.rule.into_iter().chain(question.and_then(|asked| asked.harm)).collect();
@@ -36,7 +36,7 @@ pub(crate) fn named(
     let limits_unknown = conclusion
         .expectations
         .iter()
-        .any(|expected| expected.figure == Some(Figure::Unknown) && !expected.is_positive);
+        .any(|expected| expected.metric == Some(Metric::Unknown) && !expected.is_positive);
     if limits_unknown {
         kinds.push(Harm::WrittenUnacknowledged);
     }
@@ -44,9 +44,9 @@ pub(crate) fn named(
     let mut harms: Vec<Total> = Vec::new();
     for kind in kinds {
         // A defect counts even on a cluster that the clients have left.
-        let is_felt = figures.reaches_clients(kind) || matches!(kind, Harm::Rule(_, Some(_)));
+        let is_felt = metrics.reaches_clients(kind) || matches!(kind, Harm::Rule(_, Some(_)));
         let is_new = harms.iter().all(|known| known.kind.name() != kind.name());
-        let total = figures.total(kind);
+        let total = metrics.total(kind);
         if total.amount > 0 && is_felt && is_new {
             harms.push(total);
         }
@@ -81,12 +81,12 @@ pub(crate) enum Place {
 
 impl Order {
     pub fn of(
-        figures: &Figures,
+        metrics: &Metrics,
         checks: &Checks,
         conclusion: &Conclusion,
         question: Option<Question>,
     ) -> Order {
-        let rule = leading_rule(figures, checks, conclusion);
+        let rule = leading_rule(metrics, checks, conclusion);
         let is_known =
             rule.is_some_and(|finding| finding.ruling.severity() == Some(Class::KnownDefect));
         let worse = &Harm::ORDER[rank(Harm::Lost)..rank(Harm::Failed)];
@@ -94,7 +94,7 @@ impl Order {
 
         Order {
             question,
-            are_sends_before_defect: is_known && worse.all(|kind| figures.total(*kind).amount == 0),
+            are_sends_before_defect: is_known && worse.all(|kind| metrics.total(*kind).amount == 0),
             bug: checks.bug,
             rule: rule.map(|finding| Harm::Rule(finding.rule, finding.ruling.severity())),
         }
@@ -120,7 +120,7 @@ impl Order {
     }
 }
 
-/// The rank of a kind in [`Harm::ORDER`]. Other kinds follow, and bare figures come last.
+/// The rank of a kind in [`Harm::ORDER`]. Other kinds follow, and bare metrics come last.
 pub(crate) fn rank(harm: Harm) -> usize {
     if let Harm::Beyond(_) = harm {
         return usize::MAX;
@@ -132,7 +132,7 @@ pub(crate) fn rank(harm: Harm) -> usize {
 /// known defect. A rule that the settings break counts only if no unprocessed records show what it
 /// means.
 fn leading_rule<'a>(
-    figures: &Figures,
+    metrics: &Metrics,
     checks: &'a Checks,
     conclusion: &'a Conclusion,
 ) -> Option<&'a Finding> {
@@ -147,20 +147,20 @@ fn leading_rule<'a>(
     }
 
     let broken = conclusion.broken_rule.as_ref();
-    broken.filter(|rule| rule.ruling.severity().is_some() || figures.counts.unprocessed == 0)
+    broken.filter(|rule| rule.ruling.severity().is_some() || metrics.counts.unprocessed == 0)
 }
 
 /// Some kinds are a part of normal operation, and are harm only in some runs.
 fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order) -> bool {
-    let figures = &facts.figures;
+    let metrics = &facts.metrics;
     let mut producers = facts.account.variant.producers();
 
     match kind {
         // Deleting records is the job of retention, unless they were old on arrival or a group has
         // missed them unnoticed.
         Harm::Deleted => {
-            let is_missed = figures.consumers.partitions.iter().any(|reading| reading.missed > 0);
-            (is_missed && figures.shown(Figure::Skipped) == 0)
+            let is_missed = metrics.consumers.partitions.iter().any(|reading| reading.missed > 0);
+            (is_missed && metrics.shown(Metric::Skipped) == 0)
                 || producers.any(|(_, load, _)| load.timestamp_offset_ms < 0)
         }
         // An abort is how a user's program recovers. Its output shows whether that has worked.
@@ -178,10 +178,10 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
             let has_nothing_else = expectations.is_empty()
                 && facts.faults.is_empty()
                 && (has_queue || has_steady_members(variant))
-                && figures.stopped_clients.is_empty()
-                && Harm::ALL.iter().all(|other| figures.total(*other).amount == 0);
+                && metrics.stopped_clients.is_empty()
+                && Harm::ALL.iter().all(|other| metrics.total(*other).amount == 0);
             has_nothing_else
-                || expectations.iter().any(|claim| claim.figure == Some(Figure::Overtaken))
+                || expectations.iter().any(|claim| claim.metric == Some(Metric::Overtaken))
         }
         // The wait of a group is already a stall, or a late record.
         Harm::ReadDelay => {
@@ -192,7 +192,7 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
                 workloads
                     .any(|client| client.name() == reader.as_str() && client.membership().is_none())
             });
-            is_alone && u128::from(figures.total(kind).amount) > LATE.as_millis()
+            is_alone && u128::from(metrics.total(kind).amount) > LATE.as_millis()
         }
         Harm::ABORTED_READ => order.rule.is_none(),
         _ => true,

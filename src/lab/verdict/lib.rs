@@ -4,7 +4,7 @@
 //! power with acks=1, in a scenario that expects `lost = 0`:
 //!
 //! 1. The [account](faultline_account::Account) lists 47 lost records, and a write outage.
-//! 2. The [`Figures`] count them, and the [`Checks`] hold the judge's rulings.
+//! 2. The [`Metrics`] count them, and the [`Checks`] hold the judge's rulings.
 //! 3. The [`Conclusion`] compares both with `[expect]`. The [`Verdict`] is `unexpected`.
 //! 4. The failed expectation is the [`Question`], so `harms` puts the loss first.
 //! 5. `modes` has the same entries diagnosed. The 47 records become one [`Occurrence`] of the mode
@@ -41,12 +41,12 @@ pub use experiment::{
     TriedChange,
 };
 pub use faultline_account::{
-    Bound, Client, Counts, Figures, GroupCounts, Harm, LostRecord, Outages, Total, View,
+    Bound, Client, Counts, GroupCounts, Harm, LostRecord, Metrics, Outages, Total, View,
     count_records, produce_latency, series,
 };
 pub use faultline_statement::Mode;
 pub use faultline_statement::words::{Language, Text};
-pub use faultline_timeline::Figure;
+pub use faultline_timeline::Metric;
 pub use modes::Occurrence;
 pub use on_model::{ModelRange, OnModel};
 pub use question::{Question, ask_for_difference};

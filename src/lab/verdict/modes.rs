@@ -8,7 +8,7 @@ use faultline_judge::{Damage, Rule};
 use faultline_protocol::topic_of;
 use faultline_scenario::Side;
 use faultline_statement::Mode;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::writes::OUTAGE_BEYOND;
 use indexmap::IndexMap;
 use itertools::Itertools as _;
@@ -27,7 +27,7 @@ pub struct Occurrence {
     /// The name of the mode. A bug that needs a switch of `defects` has the name of that.
     #[serde(rename = "mode")]
     pub name: String,
-    /// `None` if no mode fits. A bare figure is not divided among modes, so it has none here, and
+    /// `None` if no mode fits. A bare metric is not divided among modes, so it has none here, and
     /// only takes its name from the mode of its story.
     #[serde(skip)]
     pub mode: Option<Mode>,
@@ -83,10 +83,10 @@ pub(crate) fn of(
     modes.into_values().sorted_by_key(|occurrence| Reverse(occurrence.amount)).collect()
 }
 
-/// A bare figure is not divided among modes. It gets the story of its `witness`, if it has one.
-pub(crate) fn of_figure(run: &Run<'_>, harm: Total, witness: Option<&Harmed>) -> Occurrence {
+/// A bare metric is not divided among modes. It gets the story of its `witness`, if it has one.
+pub(crate) fn of_metric(run: &Run<'_>, harm: Total, witness: Option<&Harmed>) -> Occurrence {
     let mut whole = Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) };
-    if harm.kind.figure() == Some(Figure::FailedCommits) {
+    if harm.kind.metric() == Some(Metric::FailedCommits) {
         whole.story = run.tell_failed_commits();
     }
     if whole.story.is_none() {
@@ -101,12 +101,12 @@ pub(crate) fn of_figure(run: &Run<'_>, harm: Total, witness: Option<&Harmed>) ->
 
 /// Whether there is anything for [`other_stories`] to find.
 pub(crate) fn may_surprise(facts: &Facts<'_>, conclusion: &Conclusion, harms: &[Total]) -> bool {
-    let counts = facts.figures.counts;
+    let counts = facts.metrics.counts;
     !harms.is_empty()
         || counts.deleted + counts.written_unacknowledged > 0
         || conclusion.broken_rule.is_some()
         || facts.checks.has_rewound()
-        || facts.figures.has_failed_over()
+        || facts.metrics.has_failed_over()
 }
 
 /// The kinds that [`other_stories`] tells, even if the answer does not name them.
@@ -136,7 +136,7 @@ pub(crate) fn other_stories(
     let mut stories: Vec<Explanation> =
         rules.into_iter().filter_map(|rule| run.broken(rule)).collect();
 
-    if facts.figures.has_failed_over() {
+    if facts.metrics.has_failed_over() {
         if !is_named(Harm::Rto) {
             stories.extend(run.tell_entries(|entry| entry.kind == Harm::Rto));
         }
@@ -146,7 +146,7 @@ pub(crate) fn other_stories(
     if !is_named(Harm::Deleted) {
         stories.extend(largest_story(run, Harm::Deleted));
     }
-    let has_awaited_acks = facts.figures.get(Figure::WriteOutage).is_some();
+    let has_awaited_acks = facts.metrics.get(Metric::WriteOutage).is_some();
     if has_awaited_acks && !is_named(Harm::WrittenUnacknowledged) {
         stories.extend(largest_story(run, Harm::WrittenUnacknowledged));
     }
@@ -180,13 +180,13 @@ impl JudgedRun {
         if self.program_story().is_some_and(|story| !story.is(first.harm)) {
             return None;
         }
-        if self.harm_to_result().is_some() && self.figures.counts.lost_or_unreadable == 0 {
+        if self.harm_to_result().is_some() && self.metrics.counts.lost_or_unreadable == 0 {
             return None;
         }
 
         let is_harm_absent =
             self.question.is_some_and(|asked| asked.has_failed && asked.harm.is_none());
-        let is_plain = self.applications.is_empty() && !self.figures.has_mirror;
+        let is_plain = self.applications.is_empty() && !self.metrics.has_mirror;
         if is_harm_absent && is_plain && self.order().place(first.harm) > Place::PossibleBug {
             return None;
         }
@@ -222,8 +222,8 @@ impl JudgedRun {
 
     /// The story of a user's program, unless the cluster has lost or duplicated records.
     pub fn program_story(&self) -> Option<&Explanation> {
-        let duplicated = self.figures.shown_in(View::SOURCE, Figure::Duplicated);
-        if self.figures.counts.lost_or_unreadable + duplicated > 0 {
+        let duplicated = self.metrics.shown_in(View::SOURCE, Metric::Duplicated);
+        if self.metrics.counts.lost_or_unreadable + duplicated > 0 {
             return None;
         }
         self.applications.iter().find_map(|application| application.told.as_ref())
@@ -236,11 +236,11 @@ impl JudgedRun {
             .chain(self.applications.iter().filter_map(|program| program.told.as_ref()))
     }
 
-    /// Adds the stories of bare figures to those of the account, which has no entries for them.
+    /// Adds the stories of bare metrics to those of the account, which has no entries for them.
     /// Each comes first among its kind, and replaces a story of the same mode and deciding event.
-    pub fn add_stories_of_figures(&self, stories: &mut Vec<Explanation>) {
-        let figures = self.modes.iter().filter(|part| matches!(part.harm, Harm::Beyond(_)));
-        for own in figures.filter_map(|part| part.story.as_ref()) {
+    pub fn add_stories_of_metrics(&self, stories: &mut Vec<Explanation>) {
+        let metrics = self.modes.iter().filter(|part| matches!(part.harm, Harm::Beyond(_)));
+        for own in metrics.filter_map(|part| part.story.as_ref()) {
             let is_same_case = |other: &Explanation| {
                 other.kind == own.kind && other.mode == own.mode && other.decisive == own.decisive
             };
@@ -257,9 +257,9 @@ impl JudgedRun {
         let missing = self.conclusion.missing_outputs();
         let repeated = self.conclusion.repeated_outputs();
 
-        if self.figures.shown(Figure::WrongResults) > 0 {
+        if self.metrics.shown(Metric::WrongResults) > 0 {
             Some(("wrong-result", 0))
-        } else if missing > self.figures.counts.lost_or_unreadable {
+        } else if missing > self.metrics.counts.lost_or_unreadable {
             Some(("missing", missing))
         } else if repeated > 0 {
             Some(("redundant", repeated))
@@ -271,7 +271,7 @@ impl JudgedRun {
     /// After a failover, a story of the source alone matters only if it shows a defect, or harm
     /// that the clients had there.
     pub fn concerns_clients(&self, story: &Explanation) -> bool {
-        !self.figures.has_failed_over()
+        !self.metrics.has_failed_over()
             || story.severity().is_some()
             || story.cluster == Side::Target
             || self.amount_in(Harm::Reprocessed, story.mode) > 0 && story.is(Harm::Reprocessed)
@@ -284,7 +284,7 @@ impl JudgedRun {
     /// Whether it is a small part of a wait, and not its largest.
     fn is_minor(&self, own: &Occurrence) -> bool {
         let is_small = u128::from(own.amount) < OUTAGE_BEYOND.as_millis()
-            || own.amount * 10 < self.figures.total(own.harm).amount;
+            || own.amount * 10 < self.metrics.total(own.harm).amount;
         own.harm.is_time()
             && is_small
             && self.modes.iter().any(|other| other.harm == own.harm && other.amount > own.amount)
@@ -327,7 +327,7 @@ impl JudgedRun {
     }
 
     fn order(&self) -> Order {
-        Order::of(&self.figures, &self.checks, &self.conclusion, self.question)
+        Order::of(&self.metrics, &self.checks, &self.conclusion, self.question)
     }
 
     /// Puts the modes, the harms and the stories into the order of the answer. Within one place,

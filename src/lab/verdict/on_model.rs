@@ -7,7 +7,7 @@ use faultline_statement::words::Text;
 use serde::Serialize;
 use strum::IntoEnumIterator as _;
 
-use crate::{Figure, JudgedRun};
+use crate::{JudgedRun, Metric};
 
 /// The runs of the model with which a real run is compared.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -31,7 +31,7 @@ pub struct ModelRange {
 }
 
 impl ModelRange {
-    /// Widens `ranges` to the figures and the expected metrics of a further run.
+    /// Widens `ranges` to the metrics and the expectations of a further run.
     pub fn widen(ranges: &mut Vec<ModelRange>, run: &JudgedRun) {
         let mut add = |metric, topic: Option<String>, value| match ranges
             .iter_mut()
@@ -44,9 +44,9 @@ impl ModelRange {
             None => ranges.push(ModelRange { metric, topic, least: value, most: value }),
         };
 
-        for figure in Figure::iter() {
-            if let Some(value) = run.figures.get_in(View::SOURCE, figure) {
-                add(figure.name(), None, value);
+        for metric in Metric::iter() {
+            if let Some(value) = run.metrics.get_in(View::SOURCE, metric) {
+                add(metric.name(), None, value);
             }
         }
         for expected in run.conclusion.expectations.iter().filter(|it| it.is_checked()) {

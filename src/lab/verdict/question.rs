@@ -1,12 +1,12 @@
 //! Finds what a scenario asks about. The answer begins with that, and only a bug comes before it.
 //!
 //! The question is the first expectation that fails. Otherwise it is the harm that the file
-//! expects, or else the figure in which its variants differ.
+//! expects, or else the metric in which its variants differ.
 
 use faultline_account::{Bound, Harm, Harmed, View, Witness};
 use faultline_judge::Class;
 use faultline_scenario::{Comparison, Variant};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
@@ -15,7 +15,7 @@ use crate::{Check, Conclusion, ExpectationReport, JudgedRun};
 /// The one thing that an answer is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Question {
-    /// The name of a figure or of a check.
+    /// The name of a metric or of a check.
     pub metric: &'static str,
     /// The harm that the metric shows, or `None` if this run has none of it.
     pub harm: Option<Harm>,
@@ -49,8 +49,8 @@ impl Question {
             return Some(Question { metric: worst.name, harm: Some(harm), has_failed: false });
         }
 
-        let mut figures = met.filter(|claim| claim.figure.is_some_and(Figure::is_cost));
-        let differing = figures.find(|claim| differs_by_variant(claim, facts))?;
+        let mut metrics = met.filter(|claim| claim.metric.is_some_and(Metric::is_cost));
+        let differing = metrics.find(|claim| differs_by_variant(claim, facts))?;
 
         // Every reader has a longest wait, even in a healthy run. So a read delay within its limit
         // does not lead the answer.
@@ -72,23 +72,23 @@ pub fn ask_for_difference<'a>(runs: impl IntoIterator<Item = &'a mut JudgedRun>)
     }
 
     let variants: Vec<_> = runs.iter().filter(|run| run.seed == seed).collect();
-    let differs = |figure: &Figure| {
-        let values = variants.iter().filter_map(|run| run.figures.get(*figure));
+    let differs = |metric: &Metric| {
+        let values = variants.iter().filter_map(|run| run.metrics.get(*metric));
         values.clone().max() > values.min().map(|least| least * 2)
     };
     let named = variants.iter().flat_map(|run| &run.harms);
     let mut kinds: Vec<Harm> = named.map(|harm| harm.kind).collect();
     kinds.sort_by_key(|kind| rank(*kind));
-    let mut figures: Vec<Figure> = kinds.into_iter().filter_map(Harm::figure).collect();
-    if figures.is_empty() {
-        figures.push(Figure::Latency);
+    let mut metrics: Vec<Metric> = kinds.into_iter().filter_map(Harm::metric).collect();
+    if metrics.is_empty() {
+        metrics.push(Metric::Latency);
     }
-    let Some(figure) = figures.into_iter().find(differs) else { return };
+    let Some(metric) = metrics.into_iter().find(differs) else { return };
 
     for run in runs {
         let mut kinds = run.harms.iter().map(|harm| harm.kind);
-        let harm = kinds.find(|kind| kind.figure() == Some(figure));
-        run.question = Some(Question { metric: figure.name(), harm, has_failed: false });
+        let harm = kinds.find(|kind| kind.metric() == Some(metric));
+        run.question = Some(Question { metric: metric.name(), harm, has_failed: false });
         run.sort_modes();
     }
 }
@@ -99,7 +99,7 @@ fn expected_harm(
     facts: &Facts<'_>,
     conclusion: &Conclusion,
 ) -> Option<Harm> {
-    if !met.is_positive || met.figure.is_some_and(|figure| !figure.is_cost()) {
+    if !met.is_positive || met.metric.is_some_and(|metric| !metric.is_cost()) {
         return None;
     }
 
@@ -109,7 +109,7 @@ fn expected_harm(
         && !Harm::ORDER.concat().contains(&harm)
     {
         let broken = conclusion.broken_rule.as_ref().filter(|found| found.rule == rule)?;
-        if facts.figures.counts.unprocessed > 0 {
+        if facts.metrics.counts.unprocessed > 0 {
             return None;
         }
         return Some(Harm::Rule(rule, broken.ruling.severity()));
@@ -117,48 +117,48 @@ fn expected_harm(
     Some(harm)
 }
 
-/// The harm that an expectation is about: the entries that are its witness, or else its figure.
+/// The harm that an expectation is about: the entries that are its witness, or else its metric.
 fn harm_of(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Harm> {
     match witness_of(expectation, facts) {
         Some(Witness::Listed(kind)) => Some(kind),
         // Beside a program or after a failover, only the kinds of the account get an explanation.
         Some(Witness::Wait(_)) => beyond(expectation, facts)
-            .or(expectation.harm.filter(|kind| facts.figures.total(*kind).amount > 0)),
+            .or(expectation.harm.filter(|kind| facts.metrics.total(*kind).amount > 0)),
         None => beyond(expectation, facts),
     }
 }
 
 fn witness_of(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Witness> {
-    let ExpectationReport { view, figure, harm, actual, value, is_positive, .. } = *expectation;
+    let ExpectationReport { view, metric, harm, actual, value, is_positive, .. } = *expectation;
     let is_short = expectation.has_failed() && is_positive && actual <= value;
 
-    match figure {
-        Some(figure) if is_short && !figure.is_cost() => facts.account.witness_of_shortfall(figure),
+    match metric {
+        Some(metric) if is_short && !metric.is_cost() => facts.account.witness_of_shortfall(metric),
         _ if actual == 0 => None,
-        Some(figure) => facts.account.witness(view, figure, harm),
-        None => harm.filter(|check| facts.figures.total(*check).amount > 0).map(Witness::Listed),
+        Some(metric) => facts.account.witness(view, metric, harm),
+        None => harm.filter(|check| facts.metrics.total(*check).amount > 0).map(Witness::Listed),
     }
 }
 
-/// The wait that gave a bare figure its value, if it has one.
+/// The wait that gave a bare metric its value, if it has one.
 pub(crate) fn wait_behind(harm: Harm, facts: &Facts<'_>) -> Option<Harmed> {
-    let Harm::Beyond(Bound { view, figure, is_upper: true, .. }) = harm else { return None };
-    match facts.account.witness(view, figure, None)? {
+    let Harm::Beyond(Bound { view, metric, is_upper: true, .. }) = harm else { return None };
+    match facts.account.witness(view, metric, None)? {
         Witness::Wait(wait) => Some(*wait),
         Witness::Listed(_) => None,
     }
 }
 
-/// Makes a harm of a figure that no entry explains, so that experiments can measure it.
+/// Makes a harm of a metric that no entry explains, so that experiments can measure it.
 fn beyond(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Harm> {
     let ExpectationReport { view, actual, compare, value, .. } = *expectation;
-    let figure = expectation.figure?;
+    let metric = expectation.metric?;
     // Programs have experiments of their own, and those on a mirror follow its records.
-    if !facts.applications.is_empty() || view == View::TARGET || facts.figures.has_failed_over() {
+    if !facts.applications.is_empty() || view == View::TARGET || facts.metrics.has_failed_over() {
         return None;
     }
 
-    let bound = |limit, is_upper| Some(Harm::Beyond(Bound { view, figure, limit, is_upper }));
+    let bound = |limit, is_upper| Some(Harm::Beyond(Bound { view, metric, limit, is_upper }));
     if !expectation.has_failed() {
         // A change that only just passes the expected value is no fix.
         return match compare {
@@ -172,7 +172,7 @@ fn beyond(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Harm> {
         Comparison::Lt => bound(value.checked_sub(1)?, true),
         _ if actual > value => bound(value, true),
         // Nobody needs a fix for too little harm.
-        _ if figure.is_cost() => None,
+        _ if metric.is_cost() => None,
         Comparison::Gt => bound(value + 1, false),
         _ if actual < value => bound(value, false),
         _ => None,

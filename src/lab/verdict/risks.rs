@@ -22,8 +22,8 @@ pub(crate) fn has_survived_faults(
     is_plain_simulation
         && !facts.faults.is_empty()
         && conclusion.is_complete
-        && facts.figures.counts.deleted == 0
-        && facts.figures.counts.written_unacknowledged == 0
+        && facts.metrics.counts.deleted == 0
+        && facts.metrics.counts.written_unacknowledged == 0
         && !facts.checks.has_rewound()
         && harms.iter().all(|harm| harm.kind.is_time())
 }

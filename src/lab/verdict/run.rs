@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::sync::Arc;
 
 use faultline_account::series::Series;
-use faultline_account::{Account, Figures, Harm, Servers, Total};
+use faultline_account::{Account, Harm, Metrics, Servers, Total};
 use faultline_explain::{Explanation, Run, WhatHappened, events_of_stories};
 use faultline_judge::RunOutcome;
 use faultline_scenario::{SavedScenario, Scenario};
@@ -44,8 +44,8 @@ pub struct JudgedRun {
     pub faults: Vec<FaultReport>,
     pub recording: Recording,
 
-    pub figures: Figures,
-    /// The figures over time. Only a run that a page may show has them.
+    pub metrics: Metrics,
+    /// The metrics over time. Only a run that a page may show has them.
     pub series: Option<Box<Series>>,
     pub checks: Checks,
     /// What the scenario's commands did.
@@ -69,7 +69,7 @@ pub struct JudgedRun {
     /// The harm on further seeds, if an experiment has tried them.
     pub further_seeds: Option<FurtherSeeds>,
 
-    /// The experiments on the figure in question, if any were made.
+    /// The experiments on the metric in question, if any were made.
     pub experiment: Option<Experiment>,
     /// The best change in those experiments, if any has helped.
     pub remedy: Option<Remedy>,
@@ -78,7 +78,7 @@ pub struct JudgedRun {
 /// How far a run is examined.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Depth {
-    Figures,
+    Metrics,
     Series,
     Modes,
     Stories,
@@ -91,16 +91,16 @@ impl JudgedRun {
     }
 
     /// The same without the modes and the stories, which is faster.
-    pub fn with_figures(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
-        judge(scenario, variant, outcome, Servers::Model, Depth::Figures)
+    pub fn with_metrics(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
+        judge(scenario, variant, outcome, Servers::Model, Depth::Metrics)
     }
 
-    /// As [`JudgedRun::with_figures`], with its series.
+    /// As [`JudgedRun::with_metrics`], with its series.
     pub fn with_series(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
         judge(scenario, variant, outcome, Servers::Model, Depth::Series)
     }
 
-    /// As [`JudgedRun::with_figures`], with the amount of each failure mode.
+    /// As [`JudgedRun::with_metrics`], with the amount of each failure mode.
     pub fn with_modes(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> JudgedRun {
         judge(scenario, variant, outcome, Servers::Model, Depth::Modes)
     }
@@ -123,7 +123,7 @@ impl JudgedRun {
     /// # Panics
     /// If no metric has this name. The reader of scenarios rejects such names.
     pub fn measured(&self, name: &str) -> Option<u64> {
-        self.checks.measured(&self.figures, name)
+        self.checks.measured(&self.metrics, name)
     }
 
     /// As [`JudgedRun::measured`], but 0 for a metric that was not measured.
@@ -145,7 +145,7 @@ fn judge(
     let facts = Facts {
         scenario,
         account: &account,
-        figures: Figures::of(&account),
+        metrics: Metrics::of(&account),
         checks: Checks::of(&account),
         faults: FaultReport::all(variant, outcome),
         applications: Application::all(&account),
@@ -173,7 +173,7 @@ fn judge(
         for &harm in &harms {
             match harm.kind {
                 Harm::Beyond(_) if depth == Depth::Stories => {
-                    modes.push(modes::of_figure(&run, harm, witness.as_ref()))
+                    modes.push(modes::of_metric(&run, harm, witness.as_ref()))
                 }
                 Harm::Beyond(_) => modes
                     .push(Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) }),
@@ -207,10 +207,10 @@ fn judge(
         further_seeds: None,
         faults: facts.faults,
         recording: Recording::of(outcome),
-        figures: facts.figures,
+        metrics: facts.metrics,
         series: match depth {
             Depth::Series | Depth::Stories => Some(Box::new(Series::of(&account))),
-            Depth::Figures | Depth::Modes => None,
+            Depth::Metrics | Depth::Modes => None,
         },
         checks: facts.checks,
         applications: facts.applications,

@@ -53,7 +53,7 @@ impl FurtherSeeds {
         harms.retain(|it| !it.kind.is_time());
 
         // An answer does not name these unasked, but their seed is not one without harm.
-        let in_doubt = run.figures.total(Harm::WrittenUnacknowledged);
+        let in_doubt = run.metrics.total(Harm::WrittenUnacknowledged);
         if harms.is_empty() && in_doubt.amount > 0 {
             harms.push(in_doubt);
         }

@@ -1,7 +1,7 @@
-//! Compares the figures of runs on Apache Kafka with those of many seeds of the model.
+//! Compares the metrics of runs on Apache Kafka with those of many seeds of the model.
 //!
-//! Both sides are measured in the same way, with [`JudgedRun::on_kafka`]. A figure that follows
-//! from a rule differs as soon as one real run contradicts it. A figure that comes from a race
+//! Both sides are measured in the same way, with [`JudgedRun::on_kafka`]. A metric that follows
+//! from a rule differs as soon as one real run contradicts it. A metric that comes from a race
 //! differs only if it is far from the model's range on `REAL_RUNS` seeds. Each real run has its
 //! own range, so the seeds for a later run cannot excuse an earlier one.
 
@@ -19,10 +19,10 @@ use faultline_trace::seconds;
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
-/// The number of real runs in which a figure from a race must be far from the simulated range.
+/// The number of real runs in which a metric from a race must be far from the simulated range.
 pub(crate) const REAL_RUNS: usize = 3;
 
-/// How far a figure from a race may miss the model's range. Zero is near only to zero.
+/// How far a metric from a race may miss the model's range. Zero is near only to zero.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Tolerance {
     /// The percentages by which a count may be below and above the range, and the records beyond
@@ -34,7 +34,7 @@ pub struct Tolerance {
 
 impl Tolerance {
     /// Twenty seeds do not reach the ends of a distribution, and a pause below a second counts as
-    /// none. These were fixed before the first campaign. Wider ones make the figure in
+    /// none. These were fixed before the first campaign. Wider ones make the metric in
     /// `docs/fidelity.md` worthless.
     pub(crate) const OF_SEEDS: Tolerance = Tolerance { counts: ([25, 25], 2), times: (10, 1_000) };
 }
@@ -48,7 +48,7 @@ const FATAL: [ErrorCode; 4] = [
     ErrorCode::TransactionalIdAuthorizationFailed,
 ];
 
-/// Decides how a figure is compared.
+/// Decides how a metric is compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -61,37 +61,37 @@ pub enum Kind {
     Error,
 }
 
-/// What the clients of one run saw. A figure that is not listed is zero.
+/// What the clients of one run saw. A metric that is not listed is zero.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Seen {
-    figures: BTreeMap<(Kind, String), u64>,
-    /// The figures of the rules that it breaks, whatever their rulings.
+    metrics: BTreeMap<(Kind, String), u64>,
+    /// The metrics of the rules that it breaks, whatever their rulings.
     found: BTreeSet<String>,
     /// Those whose ruling is not known.
     undecided: BTreeSet<String>,
-    /// The figures above zero for which somebody would keep this run as a witness.
+    /// The metrics above zero for which somebody would keep this run as a witness.
     witnessed: BTreeSet<String>,
-    /// The figures that are errors of commits, or unmet expectations about those.
+    /// The metrics that are errors of commits, or unmet expectations about those.
     commit_errors: BTreeSet<String>,
     /// Its client has hidden the errors of automatic commits.
     has_unseen_commits: bool,
-    /// The figures that need the attempts of a producer, or unmet expectations about those.
+    /// The metrics that need the attempts of a producer, or unmet expectations about those.
     of_attempts: BTreeSet<String>,
     /// Its client has hidden those attempts.
     has_unseen_attempts: bool,
 }
 
 impl Seen {
-    /// Takes the figures of one run. `report` comes from [`JudgedRun::on_kafka`], also for a run of
+    /// Takes the metrics of one run. `report` comes from [`JudgedRun::on_kafka`], also for a run of
     /// the model.
     pub fn of(report: &JudgedRun, outcome: &RunOutcome) -> Seen {
-        use faultline_timeline::Figure::{
+        use faultline_timeline::Metric::{
             Aborted, Acked, Failed, Lost, Reprocessed, Skipped, Stall, Unknown, Unprocessed,
             UnreadableRecords,
         };
 
         let mut seen = Seen::default();
-        for figure in [
+        for metric in [
             Acked,
             Failed,
             Aborted,
@@ -102,23 +102,23 @@ impl Seen {
             Lost,
             UnreadableRecords,
         ] {
-            seen.set(Kind::Count, figure.name(), report.figures.shown(figure));
+            seen.set(Kind::Count, metric.name(), report.metrics.shown(metric));
         }
-        let harms = [Lost, Skipped].into_iter().filter(|figure| report.figures.shown(*figure) > 0);
-        seen.witnessed.extend(harms.map(|figure| figure.name().to_owned()));
+        let harms = [Lost, Skipped].into_iter().filter(|metric| report.metrics.shown(*metric) > 0);
+        seen.witnessed.extend(harms.map(|metric| metric.name().to_owned()));
 
-        seen.set(Kind::Millis, "stall", report.figures.shown(Stall));
+        seen.set(Kind::Millis, "stall", report.metrics.shown(Stall));
         seen.set(
             Kind::Count,
             "duplicated",
-            report.figures.shown_in(View::SOURCE, faultline_report::Figure::Duplicated),
+            report.metrics.shown_in(View::SOURCE, faultline_report::Metric::Duplicated),
         );
-        seen.set(Kind::Millis, "longest pause", report.figures.pauses.longest_ms);
-        seen.set(Kind::Millis, "all pauses", report.figures.pauses.sum_ms);
+        seen.set(Kind::Millis, "longest pause", report.metrics.pauses.longest_ms);
+        seen.set(Kind::Millis, "all pauses", report.metrics.pauses.sum_ms);
         seen.set(
             Kind::Millis,
             "under-replicated",
-            report.figures.shown(faultline_report::Figure::UnderReplicated),
+            report.metrics.shown(faultline_report::Metric::UnderReplicated),
         );
 
         // An unmet expectation is compared like an error.
@@ -129,10 +129,10 @@ impl Seen {
             let topic =
                 expectation.topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default();
             let name = format!("unmet: {}{topic} {}", expectation.name, expectation.expected);
-            if expectation.figure.is_some_and(faultline_timeline::Figure::is_of_commit_failures) {
+            if expectation.metric.is_some_and(faultline_timeline::Metric::is_of_commit_failures) {
                 seen.commit_errors.insert(name.clone());
             }
-            if expectation.figure == Some(Unknown) {
+            if expectation.metric == Some(Unknown) {
                 seen.of_attempts.insert(name.clone());
             }
             seen.set(Kind::Error, name, 1);
@@ -190,9 +190,9 @@ impl Seen {
         }
     }
 
-    /// The figures across two clusters, if the run has them.
+    /// The metrics across two clusters, if the run has them.
     pub fn of_failover(report: &JudgedRun) -> Option<Seen> {
-        let failover = report.figures.failover.as_ref()?;
+        let failover = report.metrics.failover.as_ref()?;
         let mut seen = Seen::default();
         for (kind, name, value) in [
             (Kind::Count, "missing", Some(failover.missing)),
@@ -213,17 +213,17 @@ impl Seen {
         Some(seen)
     }
 
-    /// Whether the figure is a loss, a skip or a broken rule that this run has.
-    pub(crate) fn is_witness_of(&self, figure: &Figure) -> bool {
-        self.witnessed.contains(&figure.name)
+    /// Whether the metric is a loss, a skip or a broken rule that this run has.
+    pub(crate) fn is_witness_of(&self, metric: &Metric) -> bool {
+        self.witnessed.contains(&metric.name)
     }
 
     fn set(&mut self, kind: Kind, name: impl Into<String>, value: u64) {
-        self.figures.insert((kind, name.into()), value);
+        self.metrics.insert((kind, name.into()), value);
     }
 
-    fn get(&self, figure: &(Kind, String)) -> u64 {
-        self.figures.get(figure).copied().unwrap_or(0)
+    fn get(&self, metric: &(Kind, String)) -> u64 {
+        self.metrics.get(metric).copied().unwrap_or(0)
     }
 }
 
@@ -243,9 +243,9 @@ fn error_of(failure: &ClientFailure) -> Option<(Kind, String)> {
     })
 }
 
-/// One figure on both sides.
+/// One metric on both sides.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Figure {
+pub struct Metric {
     pub name: String,
     pub kind: Kind,
     /// It follows from rules, so it has no tolerance.
@@ -265,7 +265,7 @@ pub struct Figure {
     pub tolerance: Tolerance,
 }
 
-impl Figure {
+impl Metric {
     /// Whether the value of a real run is outside its simulated range and the tolerance.
     fn is_far(&self, run: usize) -> bool {
         let value = self.real[run];
@@ -339,28 +339,28 @@ pub(crate) struct Trial {
     pub simulated: Vec<Seen>,
 }
 
-/// Returns every figure that is above zero on one side. All real runs share the simulated seeds.
-pub fn figures(
+/// Returns every metric that is above zero on one side. All real runs share the simulated seeds.
+pub fn metrics(
     scenario: &Scenario,
     variant: usize,
     simulated: &[Seen],
     real: &[Seen],
     tolerance: Tolerance,
-) -> Vec<Figure> {
+) -> Vec<Metric> {
     let trials =
         real.iter().map(|real| Trial { real: real.clone(), simulated: simulated.to_vec() });
-    figures_of_trials(scenario, variant, &Vec::from_iter(trials), tolerance)
+    metrics_of_trials(scenario, variant, &Vec::from_iter(trials), tolerance)
 }
 
-/// Returns every figure that is above zero on one side of any trial.
-pub(crate) fn figures_of_trials(
+/// Returns every metric that is above zero on one side of any trial.
+pub(crate) fn metrics_of_trials(
     scenario: &Scenario,
     variant: usize,
     trials: &[Trial],
     tolerance: Tolerance,
-) -> Vec<Figure> {
+) -> Vec<Metric> {
     let runs = || trials.iter().flat_map(|trial| trial.simulated.iter().chain([&trial.real]));
-    let all = runs().flat_map(|seen| &seen.figures);
+    let all = runs().flat_map(|seen| &seen.metrics);
     let mut names: BTreeSet<&(Kind, String)> =
         all.filter(|(_, value)| **value > 0).map(|(name, _)| name).collect();
     if runs().any(|seen| seen.has_unseen_commits) {
@@ -371,12 +371,12 @@ pub(crate) fn figures_of_trials(
     }
     let is_calm = is_calm(scenario, variant);
 
-    let figure = |figure: &(Kind, String)| {
-        let (kind, name) = figure.clone();
+    let metric = |metric: &(Kind, String)| {
+        let (kind, name) = metric.clone();
         // If one run cannot tell whether something excuses a broken rule, no excuse counts.
         let is_undecided = runs().any(|seen| seen.undecided.contains(&name));
         let value = |seen: &Seen| {
-            if is_undecided { u64::from(seen.found.contains(&name)) } else { seen.get(figure) }
+            if is_undecided { u64::from(seen.found.contains(&name)) } else { seen.get(metric) }
         };
 
         let mut real = Vec::new();
@@ -396,9 +396,9 @@ pub(crate) fn figures_of_trials(
         let most = ranges.iter().map(|range| *range.end()).max().unwrap_or(0);
         let is_exact =
             is_news || kind == Kind::Fatal || (kind == Kind::Count && is_calm && least == most);
-        Figure { name, kind, is_exact, is_required: false, least, most, real, ranges, tolerance }
+        Metric { name, kind, is_exact, is_required: false, least, most, real, ranges, tolerance }
     };
-    names.into_iter().map(figure).collect()
+    names.into_iter().map(metric).collect()
 }
 
 /// Whether nothing happens at a time of the clock, so that the clients have nothing to race with.
@@ -418,7 +418,7 @@ fn is_calm(scenario: &Scenario, variant: usize) -> bool {
 #[serde(rename_all = "kebab-case", tag = "result")]
 pub enum Agreement {
     Agrees,
-    /// The figures agree, but Kafka made a decision that no seed of the model made. That can also
+    /// The metrics agree, but Kafka made a decision that no seed of the model made. That can also
     /// be the placement of a new partition.
     SameOutcome,
     Differs {
@@ -430,21 +430,21 @@ pub enum Agreement {
 }
 
 impl Agreement {
-    /// Decides from the figures. Returns `None` while more real runs are needed. The figures must
+    /// Decides from the metrics. Returns `None` while more real runs are needed. The metrics must
     /// be those of at least one real run.
-    pub fn of(figures: &[Figure]) -> Option<Agreement> {
-        let differing = figures.iter().filter(|figure| figure.differs());
-        let differences: Vec<String> = differing.map(|figure| figure.name.clone()).collect();
+    pub fn of(metrics: &[Metric]) -> Option<Agreement> {
+        let differing = metrics.iter().filter(|metric| metric.differs());
+        let differences: Vec<String> = differing.map(|metric| metric.name.clone()).collect();
         if !differences.is_empty() {
             return Some(Agreement::Differs { differences });
         }
-        if figures.iter().any(Figure::is_in_doubt) { None } else { Some(Agreement::Agrees) }
+        if metrics.iter().any(Metric::is_in_doubt) { None } else { Some(Agreement::Agrees) }
     }
 
-    /// Decides without further runs, so a figure that is still in doubt counts as different.
-    pub(crate) fn so_far(figures: &[Figure]) -> Agreement {
-        let far = figures.iter().filter(|figure| figure.is_in_doubt());
-        let differences = Vec::from_iter(far.map(|figure| figure.name.clone()));
+    /// Decides without further runs, so a metric that is still in doubt counts as different.
+    pub(crate) fn so_far(metrics: &[Metric]) -> Agreement {
+        let far = metrics.iter().filter(|metric| metric.is_in_doubt());
+        let differences = Vec::from_iter(far.map(|metric| metric.name.clone()));
         if differences.is_empty() { Agreement::Agrees } else { Agreement::Differs { differences } }
     }
 
@@ -479,12 +479,12 @@ mod tests {
         let scenario =
             faultline_scenario::parse("mine", "", &(CALM.to_owned() + fault)).expect("it is valid");
         let seen = |value: &u64| Seen {
-            figures: [((kind, "it".to_owned()), *value)].into(),
+            metrics: [((kind, "it".to_owned()), *value)].into(),
             ..Seen::default()
         };
         let [simulated, real] =
             [simulated, real].map(|values| values.iter().map(seen).collect::<Vec<_>>());
-        Agreement::of(&figures(&scenario, 0, &simulated, &real, Tolerance::OF_SEEDS))
+        Agreement::of(&metrics(&scenario, 0, &simulated, &real, Tolerance::OF_SEEDS))
             .map_or("open".to_owned(), |agreement| agreement.to_string())
     }
 
@@ -503,7 +503,7 @@ mod tests {
     #[test]
     fn a_loss_counts_as_lost_even_if_a_faulty_disk_may_excuse_it() {
         use faultline_runner::run::{RunOptions, run_one};
-        use faultline_timeline::Figure::{Lost, UnreadableRecords};
+        use faultline_timeline::Metric::{Lost, UnreadableRecords};
 
         let shipped = include_str!("../../../scenarios/acks/acknowledged-too-early.toml");
         let lie = "[[fault]]\nat = '1s'\ndo = 'fsync-lie'\ntarget = 'disk(3)'\n";
@@ -511,10 +511,10 @@ mod tests {
 
         for variant in 1..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::default());
-            let lost = JudgedRun::with_figures(&scenario, variant, &outcome).figures.shown(Lost);
+            let lost = JudgedRun::with_metrics(&scenario, variant, &outcome).metrics.shown(Lost);
             assert!(lost > 0);
 
-            let seen = JudgedRun::on_kafka(&scenario, variant, &outcome, String::new()).figures;
+            let seen = JudgedRun::on_kafka(&scenario, variant, &outcome, String::new()).metrics;
             assert_eq!([seen.shown(Lost), seen.shown(UnreadableRecords)], [lost, 0]);
         }
     }
@@ -533,7 +533,7 @@ mod tests {
                 Trial { real: seen(100), simulated: vec![seen(10)] },
                 Trial { real: seen(second_real), simulated: vec![seen(100)] },
             ];
-            Agreement::of(&figures_of_trials(&scenario, 0, &trials, Tolerance::OF_SEEDS))
+            Agreement::of(&metrics_of_trials(&scenario, 0, &trials, Tolerance::OF_SEEDS))
         };
 
         assert_eq!(result(10), None);
@@ -557,9 +557,9 @@ mod tests {
         let scenario =
             faultline_scenario::parse("mine", "", &(CALM.to_owned() + FAULT)).expect("it is valid");
         let name = || BTreeSet::from(["it".to_owned()]);
-        let figures_of_it = [((Kind::Error, "it".to_owned()), 1)].into();
+        let metrics_of_it = [((Kind::Error, "it".to_owned()), 1)].into();
         let broken = Seen {
-            figures: figures_of_it,
+            metrics: metrics_of_it,
             found: name(),
             undecided: name(),
             witnessed: name(),
@@ -569,7 +569,7 @@ mod tests {
         let excused = Seen { found: name(), ..Seen::default() };
         let result = |model: &Seen, real: &[Seen]| {
             let model = std::slice::from_ref(model);
-            Agreement::of(&figures(&scenario, 0, model, real, Tolerance::OF_SEEDS))
+            Agreement::of(&metrics(&scenario, 0, model, real, Tolerance::OF_SEEDS))
         };
         assert!(
             result(&whole, &[whole.clone(), broken.clone()])
@@ -584,7 +584,7 @@ mod tests {
         let result = |what: &str| {
             let mut real = Seen::default();
             real.set(Kind::Error, format!("{what}: NOT_LEADER_OR_FOLLOWER"), 1);
-            Agreement::of(&figures(&scenario, 0, &[Seen::default()], &[real], Tolerance::OF_SEEDS))
+            Agreement::of(&metrics(&scenario, 0, &[Seen::default()], &[real], Tolerance::OF_SEEDS))
         };
         assert_eq!(result(RETRIED), Some(Agreement::Agrees));
         assert_eq!(result("send ends"), None);
@@ -600,7 +600,7 @@ mod tests {
 
         for has_unseen_commits in [false, true] {
             let real = Seen { has_unseen_commits, ..Seen::default() };
-            let compared = figures(&scenario, 0, &simulated, &[real], Tolerance::OF_SEEDS);
+            let compared = metrics(&scenario, 0, &simulated, &[real], Tolerance::OF_SEEDS);
             assert_eq!(compared.is_empty(), has_unseen_commits);
         }
     }
@@ -615,12 +615,12 @@ mod tests {
             config = { 'request.timeout.ms' = 1000, 'delivery.timeout.ms' = 2000 }";
         let scenario = faultline_scenario::parse("mine", "", text).unwrap();
         let outcome = run_one(&scenario, 0, 1, RunOptions::default());
-        let model = [Seen::of(&JudgedRun::with_figures(&scenario, 0, &outcome), &outcome)];
+        let model = [Seen::of(&JudgedRun::with_metrics(&scenario, 0, &outcome), &outcome)];
 
         for has_unseen_attempts in [false, true] {
             let real = Seen { has_unseen_attempts, ..model[0].clone() };
-            let compared = figures(&scenario, 0, &model, &[real], Tolerance::OF_SEEDS);
-            let has = |name| compared.iter().any(|figure| figure.name == name);
+            let compared = metrics(&scenario, 0, &model, &[real], Tolerance::OF_SEEDS);
+            let has = |name| compared.iter().any(|metric| metric.name == name);
             assert_eq!([has("failed"), has("unknown")], [true, !has_unseen_attempts]);
         }
     }

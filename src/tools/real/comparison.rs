@@ -16,7 +16,7 @@ use faultline_scenario::{SavedScenario, Scenario};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::agreement::{self, Agreement, Figure, REAL_RUNS, Seen, Tolerance, Trial};
+use crate::agreement::{self, Agreement, Metric, REAL_RUNS, Seen, Tolerance, Trial};
 use crate::decisions::Decisions;
 use crate::nodes::{Placement, Played, Software, imitate, placement, play};
 
@@ -40,7 +40,7 @@ pub struct Bench<'a> {
 pub struct Comparison {
     #[serde(flatten)]
     pub agreement: Agreement,
-    pub figures: Vec<Figure>,
+    pub metrics: Vec<Metric>,
     /// The first divergence of each real run that has one.
     pub divergences: Vec<Divergence>,
     /// The topics with new partitions that Kafka placed at random, so that they were not compared.
@@ -59,7 +59,7 @@ impl Comparison {
         let agreement = Agreement::Incomparable { reason };
         Comparison {
             agreement,
-            figures: Vec::new(),
+            metrics: Vec::new(),
             divergences: Vec::new(),
             unplaced: Vec::new(),
             seeds: 0,
@@ -81,7 +81,7 @@ impl Comparison {
             "result": result,
             "seeds": self.seeds,
             "text": format!("`{}`", differences.join("`, `")),
-            "is_certain": self.figures.iter().any(Figure::differs),
+            "is_certain": self.metrics.iter().any(Metric::differs),
             "amount": REAL_RUNS,
         });
 
@@ -92,19 +92,19 @@ impl Comparison {
         })
     }
 
-    /// The figures that `is_shown` accepts, as a table. `name` is that of the real software.
-    pub fn details(&self, name: &str, is_shown: impl Fn(&Figure) -> bool) -> String {
+    /// The metrics that `is_shown` accepts, as a table. `name` is that of the real software.
+    pub fn details(&self, name: &str, is_shown: impl Fn(&Metric) -> bool) -> String {
         let head = [String::new(), format!("model, {} seeds", self.seeds), name.to_owned()];
-        let row = |figure: &Figure| {
-            let [range, real] = figure.cells();
+        let row = |metric: &Metric| {
+            let [range, real] = metric.cells();
             [
-                figure.name.clone(),
+                metric.name.clone(),
                 range,
-                if figure.is_in_doubt() { real + "  differs" } else { real },
+                if metric.is_in_doubt() { real + "  differs" } else { real },
             ]
         };
         let rows: Vec<[String; 3]> =
-            self.figures.iter().filter(|figure| is_shown(figure)).map(row).collect();
+            self.metrics.iter().filter(|metric| is_shown(metric)).map(row).collect();
         if rows.is_empty() {
             return String::new();
         }
@@ -293,9 +293,9 @@ impl Sides<'_> {
             result.unplaced.extend(real.decisions.unplaced(&model.decisions));
 
             trials.push(Trial { real: real.seen, simulated: model.seen.clone() });
-            result.figures = self.figures(&trials);
+            result.metrics = self.metrics(&trials);
             if trials.len() == self.seeds {
-                break Agreement::so_far(&result.figures);
+                break Agreement::so_far(&result.metrics);
             }
         };
 
@@ -328,23 +328,23 @@ impl Sides<'_> {
         model
     }
 
-    fn figures(&self, trials: &[Trial]) -> Vec<Figure> {
-        let mut figures =
-            agreement::figures_of_trials(self.scenario, self.variant, trials, Tolerance::OF_SEEDS);
+    fn metrics(&self, trials: &[Trial]) -> Vec<Metric> {
+        let mut metrics =
+            agreement::metrics_of_trials(self.scenario, self.variant, trials, Tolerance::OF_SEEDS);
 
         // Kafka must also show each loss, skip and broken rule of the user's own seed.
         let own = &trials[0].simulated[0];
-        for figure in &mut figures {
-            figure.is_required = own.is_witness_of(figure);
+        for metric in &mut metrics {
+            metric.is_required = own.is_witness_of(metric);
         }
-        figures
+        metrics
     }
 }
 
 #[cfg(test)]
 mod tests {
     use faultline_report::{Decided, Language};
-    use faultline_timeline::Figure::Lost;
+    use faultline_timeline::Metric::Lost;
 
     use super::*;
 
@@ -357,7 +357,7 @@ mod tests {
     /// Runs of the scenario `real` stand in for those on Kafka.
     fn decided(model: &Scenario, seed: u64, real: &Scenario) -> Comparison {
         let first = compared(model, seed, real, 1);
-        let may_be_chance = first.agreement.differs() && !first.figures.iter().any(Figure::differs);
+        let may_be_chance = first.agreement.differs() && !first.metrics.iter().any(Metric::differs);
         if may_be_chance { compared(model, seed, real, REAL_RUNS) } else { first }
     }
 
@@ -381,7 +381,7 @@ mod tests {
         let [five, four] =
             [5, 4].map(|records| scenario(&format!("acks = 'all'\nrecords = {records}")));
         assert_eq!(decided(&five, 1, &five).agreement, Agreement::Agrees);
-        let details = decided(&five, 1, &four).details("Kafka", Figure::differs);
+        let details = decided(&five, 1, &four).details("Kafka", Metric::differs);
         assert_eq!(
             details,
             "         model, 20 seeds  Kafka\n  acked  5                4  differs\n"
@@ -402,7 +402,7 @@ mod tests {
         let twin = JudgedRun::of(&model, 0, &outcome);
 
         for (records, agrees) in [(10, true), (3, false)] {
-            let mut real = JudgedRun::with_figures(&model, 0, &outcome);
+            let mut real = JudgedRun::with_metrics(&model, 0, &outcome);
             real.recording.model = decided(&model, 1, &with(records)).on_model(&twin);
 
             let look = faultline_report::Look::plain(200);
@@ -546,15 +546,15 @@ mod tests {
         let lucky = with("1");
         let safe = with("all");
         let loses = |seed: &u64| {
-            JudgedRun::with_figures(&lucky, 0, &run_one(&lucky, 0, *seed, RunOptions::default()))
-                .figures
+            JudgedRun::with_metrics(&lucky, 0, &run_one(&lucky, 0, *seed, RunOptions::default()))
+                .metrics
                 .shown(Lost)
                 > 0
         };
         let seed = (1..100).find(loses).expect("a crash sometimes loses a record");
-        let is_lost = |figure: &Figure| figure.name == Lost.name() && figure.differs();
+        let is_lost = |metric: &Metric| metric.name == Lost.name() && metric.differs();
         let given = decided(&lucky, seed, &safe);
-        assert!(given.figures.iter().any(is_lost));
+        assert!(given.metrics.iter().any(is_lost));
         let range = given.ranges.iter().find(|range| range.metric == Lost.name()).unwrap();
         assert!(range.least == 0 && range.most > 0, "{range:?}");
     }

@@ -1,12 +1,12 @@
 //! Plays scenarios on Apache Kafka's own code: `faultline run --on kafka` and
 //! `faultline fuzz --on kafka`.
 //!
-//! [`nodes`] runs a scenario on Kafka. [`agreement`] decides whether the figures of such runs agree
+//! [`nodes`] runs a scenario on Kafka. [`agreement`] decides whether the metrics of such runs agree
 //! with those of the model, and [`comparison`] makes the runs on both sides.
 //! [`campaign`] searches Kafka itself for bugs, with generated scenarios.
 //!
 //! For example, `faultline run --on kafka` gives a scenario to a [`comparison::Bench`]. The bench
-//! plays one seed on Kafka, and several on the model. Each [`agreement::Figure`], such as the
+//! plays one seed on Kafka, and several on the model. Each [`agreement::Metric`], such as the
 //! number of lost records, then has a real value and the model's range. `decisions`
 //! then compares the sequences of leaders, ISRs and
 //! members. The result is an [`agreement::Agreement`].

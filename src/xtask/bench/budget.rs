@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::{Ledger, Row, goals};
 use crate::root;
 
-/// A figure may exceed its budget by this factor.
+/// A metric may exceed its budget by this factor.
 const RISE_MAX: f64 = 1.2;
 
 /// A command line of `faultline`, and what it cost when the budget was last set.
@@ -49,13 +49,13 @@ pub fn measure(ledger: &mut Ledger) -> Result<Vec<&'static str>> {
     for budget in BUDGETS {
         ledger.try_measure(&budget.names, || {
             let usage = goals::usage(&goals::release_program()?, budget.arguments)?;
-            let figures = [
+            let metrics = [
                 (instructions(budget.arguments)? / 1e6, budget.million_instructions, "million"),
                 (usage.gigabytes * 1e3, budget.megabytes, "MB"),
             ];
 
             let mut rows = Vec::new();
-            for (name, (value, expected, unit)) in budget.names.into_iter().zip(figures) {
+            for (name, (value, expected, unit)) in budget.names.into_iter().zip(metrics) {
                 if value > expected * RISE_MAX {
                     exceeded.push(name);
                 }

@@ -26,13 +26,13 @@ struct Work {
 struct Goal {
     /// The name of its row.
     name: &'static str,
-    figure: Figure,
+    metric: Metric,
     /// The highest value that meets the goal.
     limit: f64,
 }
 
 #[derive(Clone, Copy)]
-enum Figure {
+enum Metric {
     Time,
     Memory,
     /// The peak of the new program alone.
@@ -43,28 +43,28 @@ const WORKS: &[Work] = &[
     Work {
         arguments: "run benches/production-10s.toml --no-experiments",
         goals: &[
-            Goal { name: "production-10s, time", figure: Figure::Time, limit: 0.5 },
-            Goal { name: "production-10s, memory", figure: Figure::Memory, limit: 0.3 },
+            Goal { name: "production-10s, time", metric: Metric::Time, limit: 0.5 },
+            Goal { name: "production-10s, memory", metric: Metric::Memory, limit: 0.3 },
         ],
     },
     Work {
         arguments: "run benches/production-60s.toml --no-experiments",
-        goals: &[Goal { name: "production-60s", figure: Figure::Gigabytes, limit: 4.0 }],
+        goals: &[Goal { name: "production-60s", metric: Metric::Gigabytes, limit: 4.0 }],
     },
     Work {
         arguments: "run benches/zone.toml --no-experiments",
-        goals: &[Goal { name: "zone", figure: Figure::Time, limit: 0.6 }],
+        goals: &[Goal { name: "zone", metric: Metric::Time, limit: 0.6 }],
     },
     Work {
         arguments: "run benches/load.toml --no-experiments",
         goals: &[
-            Goal { name: "load, time", figure: Figure::Time, limit: 0.8 },
-            Goal { name: "load, memory", figure: Figure::Memory, limit: 0.6 },
+            Goal { name: "load, time", metric: Metric::Time, limit: 0.8 },
+            Goal { name: "load, memory", metric: Metric::Memory, limit: 0.6 },
         ],
     },
     Work {
         arguments: "fuzz --seed 1 --seeds 200 --no-shrink",
-        goals: &[Goal { name: "fuzz", figure: Figure::Time, limit: 0.85 }],
+        goals: &[Goal { name: "fuzz", metric: Metric::Time, limit: 0.85 }],
     },
 ];
 
@@ -96,17 +96,17 @@ fn rows(work: &Work, old: &Path, new: &Path) -> Result<Vec<Row>> {
     let new = usage(new, work.arguments)?;
 
     // The old program may not fit into this machine.
-    let is_compared = work.goals.iter().any(|goal| !matches!(goal.figure, Figure::Gigabytes));
+    let is_compared = work.goals.iter().any(|goal| !matches!(goal.metric, Metric::Gigabytes));
     let old = if is_compared { Some(usage(old, work.arguments)?) } else { None };
     let ratio = |new: f64, old: f64, unit: &str| {
         (new / old, "of the old", format!("{new:.2} {unit} against {old:.2} {unit}"))
     };
 
     let mut rows = Vec::new();
-    for &Goal { name, figure, limit } in work.goals {
-        let (value, unit, measured) = match (figure, &old) {
-            (Figure::Time, Some(old)) => ratio(new.seconds, old.seconds, "s"),
-            (Figure::Memory, Some(old)) => ratio(new.gigabytes, old.gigabytes, "GB"),
+    for &Goal { name, metric, limit } in work.goals {
+        let (value, unit, measured) = match (metric, &old) {
+            (Metric::Time, Some(old)) => ratio(new.seconds, old.seconds, "s"),
+            (Metric::Memory, Some(old)) => ratio(new.gigabytes, old.gigabytes, "GB"),
             _ => (new.gigabytes, "GB", format!("at the peak of {:.0} s", new.seconds)),
         };
 

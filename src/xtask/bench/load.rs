@@ -38,7 +38,7 @@ fn timed(name: &'static str, rate: u64) -> Row {
     let all = clock.elapsed().as_secs_f64();
 
     assert_eq!(
-        report.figures.counts.acked, records,
+        report.metrics.counts.acked, records,
         "the benchmark's records must be acknowledged"
     );
     let detail = format!(

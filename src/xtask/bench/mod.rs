@@ -1,4 +1,4 @@
-//! `cargo xtask-release bench`: measures the figures of docs/internals.md.
+//! `cargo xtask-release bench`: measures the metrics of docs/internals.md.
 
 mod budget;
 mod checkers;
@@ -27,7 +27,7 @@ use crate::measured;
 
 /// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
 ///
-/// This takes a few minutes. The figures are wall time on one core, so nothing else should run.
+/// This takes a few minutes. The metrics are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`,
@@ -37,7 +37,7 @@ pub struct BenchArgs {
     /// What to print on stdout.
     #[arg(long, value_parser = ["human", "json"], default_value = "human")]
     format: String,
-    /// Also write the figures into docs/internals.md, with the commit.
+    /// Also write the metrics into docs/internals.md, with the commit.
     #[arg(long, conflicts_with = "only")]
     write: bool,
     /// Measure the goals of speed instead, as ratios against this `faultline` of commit 673b35dd.
@@ -46,13 +46,13 @@ pub struct BenchArgs {
     against: Option<PathBuf>,
 }
 
-/// One measured figure.
+/// One measured metric.
 #[derive(Clone, Debug, Serialize)]
 struct Row {
     name: &'static str,
     value: f64,
     unit: &'static str,
-    /// The workload, so that a reader can judge the figure.
+    /// The workload, so that a reader can judge the metric.
     detail: String,
 }
 
@@ -62,18 +62,18 @@ impl Row {
     }
 }
 
-/// A figure, and the speed that the machine had at that time.
+/// A metric, and the speed that the machine had at that time.
 #[derive(Serialize)]
 struct Measurement {
     #[serde(flatten)]
     row: Row,
-    /// The mean of [`bare_loop`] just before and just after the figure was measured.
+    /// The mean of [`bare_loop`] just before and just after the metric was measured.
     bare_loop: f64,
 }
 
 /// Measures an event loop without Kafka, in millions of events a second. Each event allocates a
 /// message, hashes it and schedules the next one. It must never change, because it is the yardstick
-/// for figures from different days.
+/// for metrics from different days.
 fn bare_loop() -> f64 {
     const EVENTS: u32 = 2_000_000;
     let mut queue: BinaryHeap<Reverse<u64>> = (0..1_000).map(Reverse).collect();
@@ -182,7 +182,7 @@ fn measure_speeds(ledger: &mut Ledger) {
 
 fn markdown(rows: &[Measurement], commit: &str) -> String {
     let mut text = format!(
-        "\n\nMeasured at commit {commit}.\n\n| What | Figure | Bare loop | Measured with |\n"
+        "\n\nMeasured at commit {commit}.\n\n| What | Metric | Bare loop | Measured with |\n"
     );
     text += "|---|---|---|---|\n";
     for Measurement { row, bare_loop } in rows {

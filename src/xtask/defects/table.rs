@@ -585,8 +585,8 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
     };
     let campaigns = search.campaigns;
     let basis = match campaigns {
-        1 => "Each figure comes from one campaign".to_owned(),
-        _ => format!("The figures are medians of {campaigns} campaigns"),
+        1 => "Each metric comes from one campaign".to_owned(),
+        _ => format!("The metrics are medians of {campaigns} campaigns"),
     };
     let wall_ms: u64 = sweeps.iter().map(|sweep| sweep.wall_ms).sum();
 

@@ -158,7 +158,7 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
             "# Mutants\n\n**The fuzzer found {at_once} of {blind} new mutants at the first try.** \
              They were written without sight of the judge and the fuzzer, and end the table. \
              Of the round before them, it found 14 of 20 at the first try.\n\n\
-             Today it finds {found} of all {} mutants within {seeds} seeds. That figure flatters \
+             Today it finds {found} of all {} mutants within {seeds} seeds. That metric flatters \
              it, because checks were added for many of them. It also counts `second-opinion`, \
              which is an alarm about Faultline itself. `cargo xtask mutants` writes this \
              file.\n\n| Mutant | Seeds that reach it | Of those, tried | Found by seed | Alarm |\n\

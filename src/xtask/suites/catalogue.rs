@@ -45,7 +45,7 @@ pub const SUBJECTS: &[Subject] = &[
     },
     Subject {
         name: "release",
-        about: "pages, packages, workflows and published figures",
+        about: "pages, packages, workflows and published metrics",
         suites: RELEASE,
     },
 ];

@@ -169,14 +169,14 @@ fn a_lag_has_the_why_of_a_pause_only_if_it_grew_in_that_pause() {
         let burst = case.draw(100..200);
         let is_in_pause = case.alternate(&[false, true]);
         let sent_at = if is_in_pause { case.draw(8..25) } else { resumed + case.draw(10..20) };
-        let figure = case.alternate(&["lag", "lag", "committed-lag"]);
+        let metric = case.alternate(&["lag", "lag", "committed-lag"]);
 
         case.topic("t", 1);
         case.producer("t", 10).with("rate = 1");
         case.producer("t", burst).start(sent_at);
         case.member("t").with("commit = 'after'").processing_ms(20);
         case.fault("pause", MEMBER, 3..resumed);
-        case.expect("*", &format!("{figure} = '< 50'"));
+        case.expect("*", &format!("{metric} = '< 50'"));
 
         let played = play(&case.text);
         played.assert(played.has_mode(Mode::ClientPaused));
@@ -193,7 +193,7 @@ fn a_pause_explains_the_lag_in_every_partition_and_topic_of_its_group() {
         let burst = case.draw(100..200);
         let sent_at = case.draw(12..25);
         let busy = case.alternate(&["t", "u"]);
-        let figure = case.alternate(&["lag", "lag", "committed-lag"]);
+        let metric = case.alternate(&["lag", "lag", "committed-lag"]);
 
         // One of a few early records waits longest, but a later burst on one key makes the lag.
         case.topic("t", partitions);
@@ -202,8 +202,8 @@ fn a_pause_explains_the_lag_in_every_partition_and_topic_of_its_group() {
         case.producer(busy, burst).with("keys = 1").start(sent_at);
         case.with("[[workload]]\nkind = 'consume'\ntopic = ['t', 'u']\ngroup = 'g'");
         case.fault("pause", MEMBER, 5..resumed);
-        let selector = if figure == "lag" { format!("topic={busy}") } else { "*".to_owned() };
-        case.expect(&selector, &format!("{figure} = '< 50'"));
+        let selector = if metric == "lag" { format!("topic={busy}") } else { "*".to_owned() };
+        case.expect(&selector, &format!("{metric} = '< 50'"));
 
         let played = play(&case.text);
         played.assert(played.run.conclusion.expectations[0].has_failed());
@@ -212,15 +212,15 @@ fn a_pause_explains_the_lag_in_every_partition_and_topic_of_its_group() {
 }
 
 #[test]
-fn a_figure_that_only_falls_short_has_no_why() {
+fn a_metric_that_only_falls_short_has_no_why() {
     for mut case in cases(2, 20) {
         let records = case.draw(1..20);
         let expected = records + case.draw(1..100);
-        let figure = case.alternate(&["acked", "sent"]);
+        let metric = case.alternate(&["acked", "sent"]);
 
         case.topic("t", 1);
         case.producer("t", records);
-        case.expect("*", &format!("{figure} = {expected}"));
+        case.expect("*", &format!("{metric} = {expected}"));
 
         let played = play(&case.text);
         played.assert(played.run.conclusion.expectations[0].has_failed());
@@ -291,7 +291,7 @@ fn time_without_an_owner_has_the_why_of_a_wait_only_if_that_had_no_owner() {
 
         let played = play(&case.text);
         played.assert(played.run.conclusion.expectations[0].has_failed());
-        played.assert(played.run.figures.total(Harm::Stall).amount > 0);
+        played.assert(played.run.metrics.total(Harm::Stall).amount > 0);
         let why = if action == "crash" { Mode::DeadMember } else { Mode::ConsumerNotRunning };
         played.assert(played.why() == Some(why));
     }
@@ -322,12 +322,12 @@ fn a_deploy_is_not_answered_with_the_order_across_partitions() {
 fn a_fix_shortens_a_wait_that_is_harm_only_by_an_expectation() {
     let mut fixes = 0;
     for mut case in cases(2, 12) {
-        let figure = case.alternate(&["stall", "read-delay"]);
+        let metric = case.alternate(&["stall", "read-delay"]);
         let resumed = case.draw(8..12);
         let records = case.draw(10..15);
 
         case.topic("t", 1);
-        if figure == "stall" {
+        if metric == "stall" {
             case.producer("t", 5).with("rate = 1");
             case.member("t");
             case.fault("pause", MEMBER, 1..resumed);
@@ -337,14 +337,14 @@ fn a_fix_shortens_a_wait_that_is_harm_only_by_an_expectation() {
             case.member("t").with("commit = 'transaction'\noutput = 'results'");
             case.setting("max.poll.records", 1).processing_ms(400);
         }
-        case.expect("*", &format!("{figure} = '< 1500ms'"));
+        case.expect("*", &format!("{metric} = '< 1500ms'"));
 
         let played = play(&case.text).investigated();
         played.assert(played.run.conclusion.expectations[0].has_failed());
         played.assert(played.experiment().is_testable);
         if let Some(remedy) = &played.run.remedy {
-            let left = play(&remedy.scenario).run.metric(figure);
-            played.assert(left < 1_500 || left * 4 <= played.run.metric(figure) * 3);
+            let left = play(&remedy.scenario).run.metric(metric);
+            played.assert(left < 1_500 || left * 4 <= played.run.metric(metric) * 3);
             fixes += 1;
         }
     }
@@ -411,7 +411,7 @@ fn commits_do_not_fail_for_an_eviction_from_which_the_member_has_recovered() {
         case.fault("isolate", MEMBER, cut..healed);
 
         let played = play(&case.text);
-        played.assert(played.run.figures.total(Harm::CommitOutage).amount > 0);
+        played.assert(played.run.metrics.total(Harm::CommitOutage).amount > 0);
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::SessionExpired)) == 0);
     }
 }
@@ -453,7 +453,7 @@ fn an_earlier_rejection_of_commits_does_not_hide_a_later_cause() {
         }
 
         let played = play(&case.text);
-        let whole = played.run.figures.total(Harm::CommitOutage).amount;
+        let whole = played.run.metrics.total(Harm::CommitOutage).amount;
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(mode)) * 2 > whole);
     }
 }
@@ -525,7 +525,7 @@ fn a_few_failed_commits_have_their_own_why() {
         played.assert(played.run.modes[0].name == mode.name());
         let variant = &played.scenario.variants[0];
         let mut told = explain(variant, &played.outcome, &Wanted::All).unwrap();
-        played.run.add_stories_of_figures(&mut told);
+        played.run.add_stories_of_metrics(&mut told);
         let first = told.iter().find(|story| story.is(Harm::CommitOutage));
         played.assert(first.is_some_and(|story| story.mode == Some(mode)));
     }
@@ -702,7 +702,7 @@ fn keys_are_not_said_to_stay_if_one_has_moved() {
 }
 
 #[test]
-fn no_expectation_is_met_by_a_figure_whose_clients_are_missing() {
+fn no_expectation_is_met_by_a_metric_whose_clients_are_missing() {
     const OF_GROUPS: [&str; 6] = ["skipped", "reprocessed", "lag", "stall", "late", "rebalancing"];
     const OF_ACKS: [&str; 3] = ["latency", "write-outage", "longest-write-outage"];
 
@@ -998,10 +998,10 @@ fn a_row_has_the_length_of_a_wait_that_is_too_short_to_be_harm() {
         case.fault("crash", MEMBER, crashed..crashed + 1);
 
         let played = play(&case.text).investigated();
-        let figure = played.experiment().goal.harm.figure().unwrap();
+        let metric = played.experiment().goal.harm.metric().unwrap();
         let remedy = played.run.remedy.as_ref().unwrap();
-        let own = play(&remedy.scenario).run.figures.shown(figure);
-        played.assert(figure.is_time() && own > 0 && remedy.tried.worst >= Some(own));
+        let own = play(&remedy.scenario).run.metrics.shown(metric);
+        played.assert(metric.is_time() && own > 0 && remedy.tried.worst >= Some(own));
     }
 }
 

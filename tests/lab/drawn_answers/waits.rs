@@ -271,7 +271,7 @@ fn the_wait_for_a_fetch_ends_with_the_stall_that_it_explains() {
             Fact::Waited { total_ms, .. } => Some(total_ms),
             _ => None,
         });
-        let stall_ms = played.run.figures.total(Harm::Stall).amount;
+        let stall_ms = played.run.metrics.total(Harm::Stall).amount;
         played.assert(waited_ms.is_some_and(|waited_ms| waited_ms.abs_diff(stall_ms) < 100));
     }
 }
@@ -285,19 +285,19 @@ fn a_producer_that_waits_longer_is_no_fix_for_the_wait_of_a_reader() {
         ("group = 'g'\nclient = 'kafka-go'", "stall", Harm::Stall),
     ];
     for mut case in cases(3, 9) {
-        let (reader, figure, harm) = case.alternate(&readers);
+        let (reader, metric, harm) = case.alternate(&readers);
         let healed = case.draw(45..50);
 
         case.three_brokers(1);
         case.producer("t", 60).with("rate = 2").setting("metadata.max.age.ms", 1_000);
         case.setting("request.timeout.ms", 8_000).setting("reconnect.backoff.ms", 2_000);
         if harm == Harm::ReadDelay {
-            // Only runs with transactions have this figure.
+            // Only runs with transactions have this metric.
             case.producer("t", 1).with("transaction = 1\nconfig.'transactional.id' = 'job'");
         }
         case.with("[[workload]]\nkind = 'consume'\ntopic = 't'").with(reader);
         case.fault("isolate", "broker(1)", 9..healed);
-        case.expect("*", &format!("{figure} = '< 10s'"));
+        case.expect("*", &format!("{metric} = '< 10s'"));
 
         let played = play(&case.text).investigated();
         played.assert(played.experiment().damage == harm);
@@ -478,7 +478,7 @@ fn a_commit_that_is_pending_when_its_member_crashes_counts_as_an_outage() {
         case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
 
         let played = play(&case.text);
-        let outage_ms = played.run.figures.total(Harm::CommitOutage).amount;
+        let outage_ms = played.run.metrics.total(Harm::CommitOutage).amount;
         played.assert(outage_ms.abs_diff((crashed - 9) * 1_000) < 2_000);
     }
 }
@@ -497,7 +497,7 @@ fn a_pause_after_a_commit_has_failed_for_good_is_a_stall_and_no_commit_outage() 
         case.with("request = 'OffsetCommit'\nerror = 'GROUP_AUTHORIZATION_FAILED'");
 
         let played = play(&case.text);
-        let outage_ms = played.run.figures.total(Harm::CommitOutage).amount;
+        let outage_ms = played.run.metrics.total(Harm::CommitOutage).amount;
         played.assert(outage_ms.abs_diff((paused - 5) * 1_000) < 2_000);
         played.assert(played.run.amount_in(Harm::CommitOutage, Some(Mode::ClientPaused)) < 1_000);
         played.assert(played.run.amount_in(Harm::Stall, Some(Mode::RequestRejected)) == 0);
@@ -524,7 +524,7 @@ fn a_client_that_can_reach_no_broker_has_not_missed_the_leader() {
         }
 
         let played = play(&case.text);
-        let whole = played.run.figures.total(harm).amount;
+        let whole = played.run.metrics.total(harm).amount;
         played.assert(played.run.amount_in(harm, Some(Mode::ClientCutOff)) * 2 > whole);
     }
 }
@@ -553,7 +553,7 @@ fn a_member_that_is_cut_off_from_its_follower_has_not_missed_the_leader() {
 
 #[test]
 fn an_ordinary_wait_within_its_limit_is_no_harm() {
-    const FIGURES: [&str; 7] = [
+    const METRICS: [&str; 7] = [
         "read-delay",
         "stall",
         "processing-delay",
@@ -564,7 +564,7 @@ fn an_ordinary_wait_within_its_limit_is_no_harm() {
     ];
 
     for mut case in cases(7, 70) {
-        let figure = case.alternate(&FIGURES);
+        let metric = case.alternate(&METRICS);
         let latency_ms = case.draw(1..8);
         let held_ms = case.draw(100..900);
 
@@ -573,10 +573,10 @@ fn an_ordinary_wait_within_its_limit_is_no_harm() {
         case.with("config.'transactional.id' = 'job'");
         case.member("t").setting("fetch.min.bytes", 100_000).setting("fetch.max.wait.ms", held_ms);
 
-        // Only the first variant runs. The other one makes this figure the file's question.
+        // Only the first variant runs. The other one makes this metric the file's question.
         case.with("[matrix]\n'linger.ms' = [0, 60000]");
-        case.expect("linger.ms=0", &format!("{figure} = '< 20s'"));
-        case.with(&format!("'linger.ms=60000' = {{ {figure} = '> 20s' }}"));
+        case.expect("linger.ms=0", &format!("{metric} = '< 20s'"));
+        case.with(&format!("'linger.ms=60000' = {{ {metric} = '> 20s' }}"));
 
         let played = play(&case.text);
         played.assert(played.run.question.is_some_and(|asked| !asked.has_failed));

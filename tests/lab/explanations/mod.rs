@@ -83,17 +83,17 @@ fn assert_counts_agree(report: &JudgedRun, place: &str) {
         (ruled(&[Cause::Compacted]), ruled(&[Cause::Expired, Cause::TopicDeleted]));
     let destroyed = report.metric("unseen") - deleted;
     let place =
-        format!("{place}: {:?} beside {:?}", report.figures.counts, unseen().collect::<Vec<_>>());
+        format!("{place}: {:?} beside {:?}", report.metrics.counts, unseen().collect::<Vec<_>>());
     // The counts may be higher, because they include records that a consumer read before they were
     // gone.
     assert!(
-        compacted <= report.figures.counts.compacted && deleted <= report.figures.counts.deleted,
+        compacted <= report.metrics.counts.compacted && deleted <= report.metrics.counts.deleted,
         "{place}"
     );
-    assert!(destroyed <= report.figures.counts.acked_and_gone, "{place}");
+    assert!(destroyed <= report.metrics.counts.acked_and_gone, "{place}");
     let losses = report.checks.findings.iter().filter(|finding| finding.rule.is_loss());
     let worst = losses.filter_map(|finding| finding.ruling.severity()).max();
-    assert!(worst <= report.figures.loss.as_ref().and_then(Ruling::severity), "{place}");
+    assert!(worst <= report.metrics.loss.as_ref().and_then(Ruling::severity), "{place}");
     assert_worst_story_leads(report, &place);
 }
 
@@ -102,7 +102,7 @@ fn assert_counts_agree(report: &JudgedRun, place: &str) {
 fn assert_worst_story_leads(report: &JudgedRun, place: &str) {
     let worst = report.checks.findings.iter().filter_map(|finding| finding.ruling.severity()).max();
     let misses = [Harm::Lost, Harm::UnreadableRecords, Harm::Skipped, Harm::Unprocessed];
-    let has_all_records = misses.iter().all(|harm| report.figures.total(*harm).amount == 0);
+    let has_all_records = misses.iter().all(|harm| report.metrics.total(*harm).amount == 0);
     let may_precede = |story: &Explanation| {
         // A hung consumer is explained by the story of the records that it has not processed.
         let occurrence = report.modes.iter().find(|part| part.story.as_ref() == Some(story));
@@ -271,9 +271,9 @@ fn check(scenario: &Scenario, seed: u64) {
         let report = JudgedRun::of(scenario, variant, outcome);
         assert_one_ruling(&report, (scenario, variant), outcome, &explanations, &place);
         let told: u64 = losses.iter().map(|loss| loss.same_fate.records).sum();
-        let gone = report.figures.counts.acked_and_gone
-            + report.figures.counts.acked_and_deleted
-            + report.figures.counts.compacted;
+        let gone = report.metrics.counts.acked_and_gone
+            + report.metrics.counts.acked_and_deleted
+            + report.metrics.counts.compacted;
         assert_eq!(told, gone, "{place}: every acknowledged record that is gone is explained");
         for loss in losses {
             let place = format!("{place}: {} at {}@{:?}", loss.kind, loss.partition, loss.offset);

@@ -97,8 +97,8 @@ fn objection(case: &Case, report: &JudgedRun) -> Option<String> {
     if blames_overtaking(report) && blames_overtaking(&with_one_in_flight(case, report.seed)) {
         return Some("With one request in flight, no batch can overtake another.".to_owned());
     }
-    let figure = case.expects("spares").filter(|it| report.measured(it) != Some(0))?;
-    Some(format!("No record is {figure}."))
+    let metric = case.expects("spares").filter(|it| report.measured(it) != Some(0))?;
+    Some(format!("No record is {metric}."))
 }
 
 fn blames_overtaking(report: &JudgedRun) -> bool {
@@ -124,19 +124,19 @@ fn answers(seed: u64, folder: &Path) -> Vec<Answer> {
         let harm = report.harms.first().map_or(Harm::Lost, |it| it.kind);
         return vec![Answer { harm, cause: case.cause, grade: Grade::Wrong }];
     }
-    if harms().all(|harm| report.figures.total(harm).amount == 0) {
+    if harms().all(|harm| report.metrics.total(harm).amount == 0) {
         return Vec::new();
     }
     let without = |part| {
         let scenario = case.scenario(Some(part));
-        JudgedRun::with_figures(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
+        JudgedRun::with_metrics(&scenario, 0, &run_one(&scenario, 0, seed, RunOptions::default()))
     };
     let alone = without(Part::Harmless);
     let control = (!case.numbers(Part::Planted).is_empty()).then(|| without(Part::Planted));
     // A fault that doubles the harm is not harmless.
     let is_planted = |&harm: &Harm| {
-        (1..2 * alone.figures.total(harm).amount).contains(&report.figures.total(harm).amount)
-            && control.as_ref().is_none_or(|control| control.figures.total(harm).amount == 0)
+        (1..2 * alone.metrics.total(harm).amount).contains(&report.metrics.total(harm).amount)
+            && control.as_ref().is_none_or(|control| control.metrics.total(harm).amount == 0)
     };
     let planted = Vec::from_iter(harms().filter(is_planted));
     // Experiments are slow, so a case whose events name the planted fault seldom gets them.

@@ -126,7 +126,7 @@ fn wall_clocks_that_are_wrong_stop_nothing() {
         faults.iter().map(|fault| format!("[[fault]]\nat = \"500ms\"\n{fault}")).collect();
     let (outcome, report) = run(&format!("{clocks}{faults}"));
     assert_eq!(
-        (report.conclusion.problems, report.figures.counts.acked, outcome.faults.len()),
+        (report.conclusion.problems, report.metrics.counts.acked, outcome.faults.len()),
         (Vec::new(), 200, 4)
     );
     assert!(slowest_ms(&outcome) < 20, "{}", slowest_ms(&outcome));

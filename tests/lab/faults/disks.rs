@@ -46,7 +46,7 @@ fn what_is_slow_about_a_leaders_disk_makes_acknowledgements_late_while_it_lasts(
         let (outcome, report) = run_with(FLUSH_ALL, &fault);
         let slowest = slowest_ms(&outcome);
         assert!((at_least..at_most).contains(&slowest), "{fault}{slowest}");
-        assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0), "{fault}");
+        assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0), "{fault}");
         assert_eq!(report.conclusion.problems, Vec::<String>::new(), "{fault}");
     }
 }
@@ -60,7 +60,7 @@ fn short_reads_take_several() {
     let (pieces, report) = run(&(at(500, slow) + &at(500, short)));
     let (whole, pieces) = (slowest_ms(&whole), slowest_ms(&pieces));
     assert!(pieces > 2 * whole, "{pieces} and {whole} ms");
-    assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0));
+    assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn what_never_got_to_the_medium_shows_when_the_cache_is_dropped() {
             "{what}: {log_end}, {dropped_bytes}"
         );
         assert_eq!(
-            (report.figures.counts.acked, report.figures.counts.lost),
+            (report.metrics.counts.acked, report.metrics.counts.lost),
             (200, 0),
             "{what}: the others have them"
         );
@@ -102,8 +102,8 @@ fn a_replaced_disk_is_empty_and_none_of_its_faults_is_left() {
     let (outcome, report) = run_with(FLUSH_ALL, &replaced);
     assert!(
         outcome.faults.len() == 1
-            && report.figures.counts.acked == 200
-            && report.figures.counts.lost == 0
+            && report.metrics.counts.acked == 200
+            && report.metrics.counts.lost == 0
     );
     assert!(!was_loaded_after(&outcome, "broker-3", 1_000), "there was no log to load");
     let power_loss = at(1_000, "do = \"power-loss\"\ntarget = \"broker(3)\"\nfor = \"300ms\"");
@@ -116,7 +116,7 @@ fn a_replaced_disk_is_empty_and_none_of_its_faults_is_left() {
     // Nothing is healed before.
     let end = at(8_000, "do = \"heal\"");
     let (outcome, report) = run(&format!("{failing}{replaced}{end}"));
-    assert_eq!((report.figures.counts.acked, report.conclusion.problems), (200, Vec::new()));
+    assert_eq!((report.metrics.counts.acked, report.conclusion.problems), (200, Vec::new()));
     let of_disk = outcome.faults.iter().find(|fired| fired.index == 0).expect("it struck");
     assert_eq!(of_disk.ended_at.map(Time::as_millis), Some(1_000));
     assert!(
@@ -210,12 +210,12 @@ fn a_slow_disk_of_the_controller_holds_up_a_failover() {
         run(&(at(400, "do = \"fsync-slow\"\ntarget = \"disk(controller)\"\nby = \"1s\"") + &crash));
     let slow = slowest_ms(&slow);
     assert!((quick + 900..quick + 4_000).contains(&slow), "{slow} and {quick} ms");
-    assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0));
+    assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0));
     let stall = at(400, "do = \"disk-stall\"\ntarget = \"disk(controller)\"\nfor = \"8s\"");
     let (stalled, report) = run(&(stall + &crash));
     let stalled = slowest_ms(&stalled);
     assert!((7_800..12_000).contains(&stalled), "{stalled} and {quick} ms");
-    assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0));
+    assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0));
 }
 
 #[test]

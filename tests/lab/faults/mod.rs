@@ -129,7 +129,7 @@ fn each_fault_of_a_link_makes_acknowledgements_late_while_it_lasts() {
             run(&format!("[[fault]]\nat = \"500ms\"\n{fault}{link}for = \"1s\"\n"));
         let slowest = slowest_ms(&outcome);
         assert!((at_least..at_most).contains(&slowest), "{fault}{slowest}");
-        assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0), "{fault}");
+        assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0), "{fault}");
         assert_eq!(outcome.faults[0].ended_at.map(Time::as_millis), Some(1_500), "{fault}");
     }
 }
@@ -168,7 +168,7 @@ fn a_dropped_response_makes_the_producer_send_again() {
     let duplicates =
         report.checks.anomalies.get(&faultline_judge::check::Anomaly::Duplicate).copied();
     assert!(duplicates > Some(0), "without idempotence what was appended is appended again");
-    assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0));
+    assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn slow_processes_slow_their_clients_down() {
     ] {
         let (outcome, report) = run(&format!("[[fault]]\nat = \"500ms\"\n{fault}for = \"1s\"\n"));
         assert!(slowest_ms(&outcome) > at_least, "{fault}{}", slowest_ms(&outcome));
-        assert_eq!((report.figures.counts.acked, report.figures.counts.lost), (200, 0), "{fault}");
+        assert_eq!((report.metrics.counts.acked, report.metrics.counts.lost), (200, 0), "{fault}");
     }
 }
 
@@ -222,7 +222,7 @@ fn a_rack_loses_power_as_one() {
 fn a_restart_can_change_the_configuration() {
     let restart = "[[fault]]\nat = \"500ms\"\ndo = \"restart\"\ntarget = \"brokers\"\n";
     let (_, kept) = run(restart);
-    assert_eq!((kept.figures.counts.acked, kept.figures.counts.failed), (200, 0));
+    assert_eq!((kept.metrics.counts.acked, kept.metrics.counts.failed), (200, 0));
     // No batch is so small.
     let (outcome, _) = run(&format!("{restart}config = {{ \"message.max.bytes\" = 80 }}\n"));
     // A send has an unknown outcome if one of its earlier attempts met the restart.

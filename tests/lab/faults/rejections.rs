@@ -58,7 +58,7 @@ fn no_error_of_any_request_causes_a_bug_or_a_loss() {
             "{fault}\n{:?}",
             report.checks.findings
         );
-        assert_eq!(report.figures.counts.acked_and_gone, 0, "{fault}");
+        assert_eq!(report.metrics.counts.acked_and_gone, 0, "{fault}");
     }
 }
 
@@ -72,7 +72,7 @@ fn a_rejected_record_is_not_written() {
         TraceKind::Acked { offset, .. } => offset,
         _ => None,
     });
-    assert_eq!((report.figures.counts.failed, offsets.max()), (3, Some(196)));
+    assert_eq!((report.metrics.counts.failed, offsets.max()), (3, Some(196)));
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn followers_are_not_rejected() {
     let fault = "at = '0s'\ndo = 'reject-client'\ntarget = 'brokers'\nrequest = 'Fetch'\n\
          error = 'NOT_LEADER_OR_FOLLOWER'";
     let (outcome, report) = run(&format!("[[fault]]\n{fault}"));
-    assert_eq!((hits(&outcome).len(), report.figures.counts.acked), (0, 200));
+    assert_eq!((hits(&outcome).len(), report.metrics.counts.acked), (0, 200));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! Each shipped scenario is rewritten mechanically. No such twin may show a bug that its original
 //! does not. If the first harm of the original stays, its failure mode must stay. And two
-//! figures that measure the same wait must get the same mode.
+//! metrics that measure the same wait must get the same mode.
 
 mod rewrites;
 
@@ -11,7 +11,7 @@ use std::convert::Infallible;
 
 use faultline_fuzz::{reparsed, single};
 use faultline_judge::{RunOutcome, examine};
-use faultline_report::{Figure, Harm, JudgedRun, Mode};
+use faultline_report::{Harm, JudgedRun, Metric, Mode};
 use faultline_runner::pool::in_order;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
@@ -99,13 +99,13 @@ impl Played {
     }
 }
 
-/// Asks each figure of a wait about one run, and compares those whose witnesses are the same wait.
+/// Asks each metric of a wait about one run, and compares those whose witnesses are the same wait.
 /// A stall is a group's wait, and not a record's, so its comparisons have their own name.
-fn twins_by_figure(original: &Played) -> BTreeMap<&'static str, Option<String>> {
-    use Figure::*;
+fn twins_by_metric(original: &Played) -> BTreeMap<&'static str, Option<String>> {
+    use Metric::*;
 
     let mut told = Vec::new();
-    for figure in [
+    for metric in [
         Stall,
         Stalled,
         ProcessingDelay,
@@ -116,18 +116,18 @@ fn twins_by_figure(original: &Played) -> BTreeMap<&'static str, Option<String>> 
         LongestWriteOutage,
         Latency,
     ] {
-        let run = asked(&original.scenario, &original.outcome, figure);
+        let run = asked(&original.scenario, &original.outcome, metric);
         let asked_harm = run.question.and_then(|question| question.harm);
         if let Some(first) = run.first_occurrence().filter(|first| Some(first.harm) == asked_harm)
             && let Some(story) = &first.story
             && let Some(period) = story.period
         {
-            told.push((figure, story.partition.clone(), period, story.mode));
+            told.push((metric, story.partition.clone(), period, story.mode));
         }
     }
 
     let mut twins = BTreeMap::new();
-    for (nth, (figure, partition, period, mode)) in told.iter().enumerate() {
+    for (nth, (metric, partition, period, mode)) in told.iter().enumerate() {
         for (other, other_partition, other_period, other_mode) in &told[..nth] {
             let shared = period.within(*other_period).map(|it| it.length()).unwrap_or_default();
             let longer = period.length().max(other_period.length());
@@ -135,11 +135,11 @@ fn twins_by_figure(original: &Played) -> BTreeMap<&'static str, Option<String>> 
                 continue;
             }
 
-            let has_stall = [figure, other].iter().any(|it| matches!(it, Stall | Stalled));
-            let difference = twins.entry(if has_stall { "stall" } else { "figure" }).or_default();
+            let has_stall = [metric, other].iter().any(|it| matches!(it, Stall | Stalled));
+            let difference = twins.entry(if has_stall { "stall" } else { "metric" }).or_default();
             if mode != other_mode {
                 *difference =
-                    Some(format!("{figure:?} has {mode:?}, and {other:?} {other_mode:?}"));
+                    Some(format!("{metric:?} has {mode:?}, and {other:?} {other_mode:?}"));
             }
         }
     }
@@ -154,7 +154,7 @@ fn twins_of(file: &Scenario) -> Vec<(&'static str, Option<String>)> {
     }
 
     let original = Played::original(file);
-    let mut twins = Vec::from_iter(twins_by_figure(&original));
+    let mut twins = Vec::from_iter(twins_by_metric(&original));
     for (name, rewrite) in REWRITES {
         let rewritten = rewrite(original.scenario.clone(), &original.outcome);
         if let Some(twin) = rewritten.as_ref().and_then(reparsed) {
@@ -189,7 +189,7 @@ fn a_twin_has_the_mode_of_its_original_and_no_further_bug() {
 
     println!("{} twins of {} scenarios", applied.len(), files.len());
     assert!(applied.len() >= 3 * files.len(), "most rewrites should apply");
-    for rewrite in REWRITES.map(|(name, _)| name).into_iter().chain(["figure", "stall"]) {
+    for rewrite in REWRITES.map(|(name, _)| name).into_iter().chain(["metric", "stall"]) {
         assert!(applied.contains(&rewrite), "{rewrite} applies to no scenario");
     }
     assert!(surprises.is_empty(), "{}", surprises.join("\n"));

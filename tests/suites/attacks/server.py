@@ -100,5 +100,5 @@ class Bystander(threading.Thread):
         ]
         return [text for is_found, text in checks if is_found]
 
-    def figures(self):
+    def metrics(self):
         return f"{self.memory >> 20} MiB, others wait {self.slowest:.2f} s"

@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use faultline_judge::Superseded;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::groups::{Consumers, GroupRecord, Reading, Stall, tolerated_wait};
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::order::Overtaken;
@@ -81,7 +81,7 @@ impl List<'_> {
         let has_failed_over = failover.is_some_and(|failover| failover.at_ms.is_some());
         let mut repeated_on_target = BTreeSet::new();
         for case in failover.iter().flat_map(|failover| &failover.cases) {
-            if case.harm == Figure::Reprocessed {
+            if case.harm == Metric::Reprocessed {
                 repeated_on_target.insert((case.group, Some(case.value)));
             }
         }
@@ -168,7 +168,7 @@ impl List<'_> {
         let Some(outage) = timeline.commit_outage() else { return };
         let period = Period { from: outage.first.at, until: outage.first.at + outage.length };
         let scope = Scope::CLUSTER.for_client(Client::Machine(outage.member));
-        let tolerated = tolerated_wait(self.variant, Figure::CommitOutage);
+        let tolerated = tolerated_wait(self.variant, Metric::CommitOutage);
         self.entries.push(Harmed {
             extent: Extent::Waits(vec![(period, Waiter::Commit(outage))]),
             is_harmful: outage.length.as_millis() > tolerated.as_millis(),

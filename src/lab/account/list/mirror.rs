@@ -14,7 +14,7 @@ impl List<'_> {
         self.measure_target(failover);
 
         for case in &failover.cases {
-            let kind = Harm::of(case.harm).expect("a case has a figure of harm");
+            let kind = Harm::of(case.harm).expect("a case has a metric of harm");
             let entry = Harmed {
                 // The answer names only the duplicates that the mirror has added, which have their
                 // own kind.

@@ -1,7 +1,7 @@
 //! Builds the list of harm. Each kind has one query, in the file of its family.
 //!
 //! A query adds entries, and says for which clusters and topics it could have found any. A run
-//! without a group has not "skipped 0 records": it has no such figure.
+//! without a group has not "skipped 0 records": it has no such metric.
 
 mod clients;
 mod groups;

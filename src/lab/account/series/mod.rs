@@ -1,4 +1,4 @@
-//! The figures of a run over time, as an operator's dashboard would have them.
+//! The metrics of a run over time, as an operator's dashboard would have them.
 //!
 //! All times count from the start of the workloads. Partitions are those of the scenario's topics,
 //! in the only cluster or in a mirror's source.
@@ -12,7 +12,7 @@ use std::time::Duration;
 use faultline_judge::check::Percentiles;
 use faultline_protocol::Offset;
 use faultline_scenario::Side;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::leaders::Leadership;
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -69,10 +69,10 @@ pub struct Partitions {
     pub offline: Steps<u64>,
 }
 
-/// The periods whose lengths add up to a figure.
+/// The periods whose lengths add up to a metric.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Wait {
-    pub figure: Figure,
+    pub metric: Metric,
     pub view: View,
     /// The partition, or else the client or the group.
     pub subject: Option<Name>,
@@ -182,17 +182,17 @@ impl Account<'_> {
     /// Each wait of the cluster, and of each topic for which the scenario expects it.
     fn waits(&self) -> Vec<Wait> {
         let mut waits = Vec::new();
-        for figure in WAITS {
-            let expected = self.variant.expect.iter().filter(|it| it.metric == figure.name());
+        for metric in WAITS {
+            let expected = self.variant.expect.iter().filter(|it| it.metric == metric.name());
             let topics = expected.filter_map(|it| it.topic.as_deref()).map(View::topic);
             let views = BTreeSet::from_iter(topics.chain([View::SOURCE]));
-            waits.extend(views.into_iter().filter_map(|view| self.wait(view, figure)));
+            waits.extend(views.into_iter().filter_map(|view| self.wait(view, metric)));
         }
         waits
     }
 
-    fn wait(&self, view: View, figure: Figure) -> Option<Wait> {
-        let entry = self.wait_of(view, figure)?;
+    fn wait(&self, view: View, metric: Metric) -> Option<Wait> {
+        let entry = self.wait_of(view, metric)?;
 
         let periods = match entry.extent {
             Extent::Waits(waits) => waits.into_iter().map(|(period, _)| period).collect(),
@@ -208,7 +208,7 @@ impl Account<'_> {
         });
         let range = |Period { from, until }| self.since_start(from)..self.since_start(until);
         Some(Wait {
-            figure,
+            metric,
             view,
             subject: entry.scope.partition().or(client),
             periods: periods.into_iter().map(range).collect(),

@@ -14,7 +14,7 @@ use faultline_config::{Scope, modelled};
 use faultline_explain::Harm;
 use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant};
 use faultline_statement::{Mode, Prevention};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_verdict::{JudgedRun, Occurrence};
 use itertools::Itertools as _;
 
@@ -76,7 +76,7 @@ pub struct Candidates<'a> {
     pub run: &'a JudgedRun,
     /// The part of the run that a change should remove.
     pub lead: &'a Occurrence,
-    /// The time that the figure in question must stay below.
+    /// The time that the metric in question must stay below.
     pub limit: Option<Duration>,
     /// Runs on other seeds, in which the harm may hit other topics.
     pub others: Vec<&'a JudgedRun>,
@@ -90,7 +90,7 @@ impl Candidates<'_> {
         modes.extend(story.and_then(|it| it.with));
 
         // A group can rebalance for long without any record that waits, and so without a story.
-        if matches!(self.lead.harm.figure(), Some(Figure::Rebalancing | Figure::Unowned)) {
+        if matches!(self.lead.harm.metric(), Some(Metric::Rebalancing | Metric::Unowned)) {
             modes.push(Mode::Rebalance);
         }
         modes
@@ -198,9 +198,9 @@ impl Candidates<'_> {
 
     /// A change is measured on other seeds too, where the harm may hit other topics.
     fn may_be_harmed(&self, topic: &Topic) -> bool {
-        let mut figures = self.others.iter().chain([&self.run]).map(|run| &run.figures);
-        self.run.figures.total(self.lead.harm).cluster == Side::Target
-            || figures.any(|it| it.has_in_topic(&topic.name, self.lead.harm) != Some(false))
+        let mut metrics = self.others.iter().chain([&self.run]).map(|run| &run.metrics);
+        self.run.metrics.total(self.lead.harm).cluster == Side::Target
+            || metrics.any(|it| it.has_in_topic(&topic.name, self.lead.harm) != Some(false))
     }
 
     fn part(&self, prevention: Prevention, seen: &[Seen<'_>]) -> Option<Candidate> {
@@ -315,7 +315,7 @@ impl Candidates<'_> {
             // Producers have the same key, so an answer would seem to have tried theirs.
             Place::Consumer if is_producer_key && self.harms_only_producers() => false,
             Place::Mirror | Place::Remote => {
-                self.run.figures.total(self.lead.harm).cluster == Side::Target
+                self.run.metrics.total(self.lead.harm).cluster == Side::Target
             }
             // The source cannot keep a mirror from repeating records, or from copying aborted ones.
             Place::Cluster | Place::Topic | Place::Producer | Place::Consumer => {
@@ -325,7 +325,7 @@ impl Candidates<'_> {
     }
 
     fn harms_only_producers(&self) -> bool {
-        let stopped = self.run.figures.stopped_clients.iter();
+        let stopped = self.run.metrics.stopped_clients.iter();
         let mut hung = stopped.filter(|(harm, _)| *harm == Harm::Hung);
         match self.lead.harm {
             Harm::WriteOutage | Harm::Failed => true,
@@ -434,7 +434,7 @@ mod tests {
             ]";
         let scenario = faultline_scenario::parse("test", "", text).unwrap();
         let mut run = JudgedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
-        run.figures.stopped_clients = hung.iter().map(|it| (Harm::Hung, (*it).into())).collect();
+        run.metrics.stopped_clients = hung.iter().map(|it| (Harm::Hung, (*it).into())).collect();
 
         let lead = &Occurrence {
             name: String::new(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use faultline_config::{Acks, GroupProtocol, Heartbeats, Partitioner, ShareOffsetReset};
 use faultline_scenario::{CommitStyle, OnError, OnSendError, Variant};
 use faultline_statement::Prevention;
-use faultline_verdict::{Figure, JudgedRun};
+use faultline_verdict::{JudgedRun, Metric};
 use itertools::Itertools as _;
 
 use super::Rank;
@@ -262,7 +262,7 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
         ]),
         LowerRate => Rows(vec![
             row(Producer, "rate", |it| {
-                let carried = it.run.figures.counts.acked * 800 / it.run.recording.sim_ms.max(1);
+                let carried = it.run.metrics.counts.acked * 800 / it.run.recording.sim_ms.max(1);
                 let rate = carried.max(1);
                 when(it.load()?.rate.is_none_or(|now| now.records_per_second() > rate as f64), rate)
             })
@@ -621,7 +621,7 @@ pub(super) fn recipe(prevention: Prevention) -> Recipe {
             row(Topic, "min.insync.replicas", |it| {
                 when(
                     it.config.min_insync_replicas > 1
-                        && it.run.figures.shown(Figure::UnderReplicated) > 0,
+                        && it.run.metrics.shown(Metric::UnderReplicated) > 0,
                     1,
                 )
             })

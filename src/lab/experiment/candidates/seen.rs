@@ -14,7 +14,7 @@ use faultline_scenario::{
 };
 use faultline_statement::Mode;
 use faultline_trace::outcome::DiskUse;
-use faultline_verdict::{Figure, JudgedRun};
+use faultline_verdict::{JudgedRun, Metric};
 use faultline_world::sim::DiskFault;
 use itertools::Itertools as _;
 
@@ -29,7 +29,7 @@ pub(super) struct Seen<'a> {
     pub config: EffectiveTopicConfig,
     producer: Option<(&'a ProduceLoad, &'a ProducerConfig)>,
     pub member: Option<&'a Workload>,
-    /// The time that the figure in question must stay below.
+    /// The time that the metric in question must stay below.
     pub limit: Option<Duration>,
     /// Other settings change together with this one.
     pub is_package: bool,
@@ -171,7 +171,7 @@ impl<'a> Seen<'a> {
 
         // A crash can repeat a whole poll. A record that keeps failing repeats all that came before
         // it in its poll, again and again.
-        let repeated = self.run.figures.shown(Figure::Reprocessed) as usize;
+        let repeated = self.run.metrics.shown(Metric::Reprocessed) as usize;
         let are_few = (1..2 * SMALL_POLL).contains(&repeated);
         if are_few || self.has_failing_record() { 1 } else { SMALL_POLL }
     }
@@ -223,7 +223,7 @@ impl<'a> Seen<'a> {
 
     /// The longest time for the records of one poll.
     pub(crate) fn poll_time(&self) -> Option<Duration> {
-        let records = (self.consumer()?.max_poll_records as u64).min(self.run.figures.counts.acked);
+        let records = (self.consumer()?.max_poll_records as u64).min(self.run.metrics.counts.acked);
         let errors = &self.member()?.errors;
         let retries =
             if errors.on_error == OnError::Retry { errors.attempts.unwrap_or(2) - 1 } else { 0 };
@@ -276,7 +276,7 @@ impl<'a> Seen<'a> {
     /// A time in milliseconds in which the producers fill at most a tenth of a disk, unless `now`
     /// is that short.
     pub(crate) fn time_for_disk(&self, now: Duration) -> Option<String> {
-        let DiskUse { size_bytes, step_ms, used_bytes } = &self.run.figures.disk_use;
+        let DiskUse { size_bytes, step_ms, used_bytes } = &self.run.metrics.disk_use;
         let steps = used_bytes
             .values()
             .filter_map(|used| used.iter().position(|bytes| *bytes > size_bytes / 2));
@@ -333,12 +333,12 @@ impl<'a> Seen<'a> {
     /// The longest fault, or the longest time without writes. Without either, a client is
     /// overloaded for the whole run.
     pub fn outage(&self) -> Duration {
-        if self.run.faults.is_empty() && self.run.figures.counts.failed_or_unconfirmed() > 0 {
+        if self.run.faults.is_empty() && self.run.metrics.counts.failed_or_unconfirmed() > 0 {
             return self.length();
         }
         let faults =
             self.run.faults.iter().filter_map(|fault| Some(fault.ended_ms? - fault.at_ms?));
-        Duration::from_millis(faults.fold(self.run.figures.shown(Figure::WriteOutage), u64::max))
+        Duration::from_millis(faults.fold(self.run.metrics.shown(Metric::WriteOutage), u64::max))
     }
 
     pub fn length(&self) -> Duration {

@@ -60,7 +60,7 @@ fn limits(timeline: &WhatHappened) -> Vec<(Limit, i64)> {
     all.sorted_by_key(|(limit, value)| (Reverse(*value), *limit)).dedup().collect()
 }
 
-/// Shorter values for each timer of a timeline, the mildest first. The figure in question must stay
+/// Shorter values for each timer of a timeline, the mildest first. The metric in question must stay
 /// below `limit`. A shorter timer is not always better, because a client may then retry before the
 /// new leader is known.
 pub(super) fn shorter(

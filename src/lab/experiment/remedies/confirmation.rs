@@ -10,9 +10,9 @@ use faultline_scenario::{Comparison, Expectation, Scenario, render};
 use faultline_verdict::{Goal, View};
 
 /// The text of the scenario that was `tried`, which passes only if it reaches the goal. `None` if
-/// Kafka cannot play it, or does not show the figure in question.
+/// Kafka cannot play it, or does not show the metric in question.
 pub(super) fn of(tried: &Scenario, goal: Goal, change: &str, seed: u64) -> Option<String> {
-    let metric = goal.harm.figure().map_or(goal.harm.name(), |figure| figure.name());
+    let metric = goal.harm.metric().map_or(goal.harm.name(), |metric| metric.name());
     if !is_playable_on_kafka(&tried.variants[0]) || !is_seen_on_kafka(metric) {
         return None;
     }

@@ -7,7 +7,7 @@ use faultline_explain::Harm;
 use faultline_scenario::{Action, ProcessAction, Role, When};
 use faultline_statement::Mode;
 use faultline_timeline::writes::OUTAGE_BEYOND;
-use faultline_verdict::{Effect, Figure, Goal, JudgedRun};
+use faultline_verdict::{Effect, Goal, JudgedRun, Metric};
 
 use super::{Attempt, price};
 use crate::edit::Change;
@@ -91,10 +91,10 @@ impl Guards<'_> {
         self.harm == Harm::Unprocessed
             && self.pairs().any(|(before, after)| {
                 let in_time = after.processed.iter().filter(|at| **at <= before.ended_at).count();
-                let never = after.report.figures.total(Harm::Unprocessed).amount as usize;
+                let never = after.report.metrics.total(Harm::Unprocessed).amount as usize;
                 let left = after.processed.len() - in_time + never;
 
-                before.report.figures.consumers.is_cut_short()
+                before.report.metrics.consumers.is_cut_short()
                     && !is_faster(before.processed.len(), in_time, left)
             })
     }
@@ -126,7 +126,7 @@ impl Guards<'_> {
         let whole = lab.trial(&plan, seed)?;
 
         // A producer without a rate has a fixed amount of work, which patience does get done.
-        let sent = whole.report.figures.shown(Figure::Sent);
+        let sent = whole.report.metrics.shown(Metric::Sent);
         for workload in &mut plan.variant_mut().workloads {
             if let Role::Producer { load, .. } = &mut workload.role
                 && load.rate.is_some()
@@ -137,7 +137,7 @@ impl Guards<'_> {
         plan.difference = Difference::HalfLoad(Box::new(plan.difference));
         let half = lab.trial(&plan, seed)?;
 
-        match (half.report.figures.produce_latency_ms, whole.report.figures.produce_latency_ms) {
+        match (half.report.metrics.produce_latency_ms, whole.report.metrics.produce_latency_ms) {
             (Some(half), Some(whole)) => Ok(half.p99 * 1.5 < whole.p99),
             _ => Ok(false),
         }
@@ -203,7 +203,7 @@ fn with_moved_record(plan: &Plan, step: i64) -> Option<Plan> {
 /// Whether a changed run acknowledges and processes nearly as many records.
 fn works_as_well(before: &Trial, after: &Trial) -> bool {
     let keeps = |count: fn(&Trial) -> u64| count(after) * 20 >= count(before) * 19;
-    keeps(|it| it.report.figures.counts.acked) && keeps(|it| it.processed.len() as u64)
+    keeps(|it| it.report.metrics.counts.acked) && keeps(|it| it.processed.len() as u64)
 }
 
 /// Makes all faults later and longer by a third. A timer that only happened to fit them then fails,

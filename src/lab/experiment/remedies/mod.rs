@@ -19,7 +19,7 @@ use faultline_explain::Harm;
 use faultline_scenario::{CommitStyle, Side, Variant};
 use faultline_statement::Mode;
 use faultline_statement::words::Language;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_verdict::{
     Causes, Factor, FullSizeRun, Goal, JudgedRun, Occurrence, Remedy, RemedyKind, TriedChange,
 };
@@ -132,7 +132,7 @@ struct Attempt {
     passed: usize,
     /// Its run with the load of the file, if the others had that of a small copy.
     full_size: Option<JudgedRun>,
-    /// Its figures would mislead, so it has no row.
+    /// Its metrics would mislead, so it has no row.
     is_rejected: bool,
     is_extended: bool,
 }
@@ -421,7 +421,7 @@ impl<'s> Search<'s, '_> {
         (attempt.weakens_guarantee, Reverse(attempt.passed), unmet, amount, index)
     }
 
-    /// Makes a remedy of the first attempt that lowers the figure by a quarter on every seed.
+    /// Makes a remedy of the first attempt that lowers the metric by a quarter on every seed.
     fn choose_closest(&mut self) -> Result<(), Spent> {
         // A client that restarts dies for as long as the run waits for it, so fewer deaths may only
         // mean a shorter run.
@@ -557,7 +557,7 @@ impl<'s> Search<'s, '_> {
         }
 
         if let Some(run) = &attempt.full_size {
-            if !guards::has_fallen(goal, report.figures.total(goal.harm).amount, run) {
+            if !guards::has_fallen(goal, report.metrics.total(goal.harm).amount, run) {
                 return Ok(None);
             }
             has_passed &= goal::is_met(goal, run);
@@ -630,7 +630,7 @@ fn is_of_clients(change: &Change) -> bool {
 fn stays_at_least_once(variant: &Variant, run: &JudgedRun, harm: Harm) -> bool {
     let mut members = variant.consumers().filter_map(|(.., member)| member);
     matches!(harm, Harm::Duplicated | Harm::Reprocessed)
-        && run.figures.total(harm).cluster == Side::Source
-        && run.figures.shown(Figure::Reprocessed) > 0
+        && run.metrics.total(harm).cluster == Side::Source
+        && run.metrics.shown(Metric::Reprocessed) > 0
         && members.any(|member| member.output.is_none() && member.commit != CommitStyle::Before)
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use faultline_explain::Harm;
-use faultline_verdict::{Effect, Figure, Goal};
+use faultline_verdict::{Effect, Goal, Metric};
 
 use crate::lab::{Difference, Lab, Plan, Spent, Trial};
 use crate::survey::{SEEDS_MIN, Survey};
@@ -19,16 +19,16 @@ pub(super) fn costs(
 ) -> Vec<Effect> {
     // A new stall already shows as late or unprocessed records.
     let mut ignored = vec![remedied, remedied.counted_as(), Harm::Stall];
-    ignored.extend(goal.harm.figure().and_then(Harm::of));
+    ignored.extend(goal.harm.metric().and_then(Harm::of));
 
     // Records that were not processed at all had no delay to compare with.
-    let amount = |trial: &Trial, harm| trial.report.figures.total(harm).amount;
+    let amount = |trial: &Trial, harm| trial.report.metrics.total(harm).amount;
     let had = |harm| survey.samples().any(|before| amount(before, harm) > 0);
     if had(Harm::Skipped) || had(Harm::Unprocessed) {
         ignored.push(Harm::Late);
     }
 
-    let mut harms = survey.damaged[0].report.figures.compared_harms();
+    let mut harms = survey.damaged[0].report.metrics.compared_harms();
     harms.extend([Harm::FatalError, Harm::ReadDelay]);
     harms.retain(|harm| !ignored.contains(harm));
 
@@ -103,14 +103,14 @@ pub(super) fn latency_rise_ms(
 
 /// A twentieth more counts as noise.
 fn rise_ms(unchanged: &Trial, changed: &Trial) -> u64 {
-    let before = match unchanged.report.figures.produce_latency_ms {
+    let before = match unchanged.report.metrics.produce_latency_ms {
         Some(latency) => latency.p50,
         // A producer with acks=0 waits for nothing.
-        None if unchanged.report.figures.get(Figure::WriteOutage).is_none() => 0.0,
+        None if unchanged.report.metrics.get(Metric::WriteOutage).is_none() => 0.0,
         // A producer whose sends all fail has no latency to compare with.
         None => return 0,
     };
-    match changed.report.figures.produce_latency_ms {
+    match changed.report.metrics.produce_latency_ms {
         Some(after) if after.p50 > before * 1.05 => (after.p50 - before).ceil() as u64,
         _ => 0,
     }

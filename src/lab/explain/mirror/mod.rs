@@ -10,7 +10,7 @@ use faultline_config::{Isolation, OffsetReset};
 use faultline_protocol::Placement;
 use faultline_scenario::{FailoverOffsets, MIRROR, Workload};
 use faultline_statement::{Fact, Mode, Role};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::mirror::Case;
 use faultline_trace::{MirrorEvent, TraceKind, on_target};
 use faultline_world::name::Name;
@@ -42,7 +42,7 @@ impl<'a> Run<'a> {
         values: impl Iterator<Item = Option<u64>>,
     ) -> Vec<Diagnosis<'r, 'a>> {
         let mirror = self.variant.mirror.as_ref().expect("only a mirror has a target");
-        let harm = entry.kind.figure().expect("all harm on a target has a figure");
+        let harm = entry.kind.metric().expect("all harm on a target has a metric");
         let crossings = Crossings::of(self, mirror);
 
         let mut ways: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -104,14 +104,14 @@ impl Story<'_, '_> {
         let send = self.run.send(self.partition, record, usize::MAX);
 
         match (harm, group, crossings.destination(record)) {
-            (Figure::Lost | Figure::MirrorMissing | Figure::Failed, _, Some(copy)) => {
+            (Metric::Lost | Metric::MirrorMissing | Metric::Failed, _, Some(copy)) => {
                 let partition = crossings.mirror.host(&copy).into();
                 self.say(Role::Subject, Fact::ReadBack { partition, record, is_read: false });
             }
-            (Figure::MirrorAborted | Figure::MirrorExtra, ..) => {
+            (Metric::MirrorAborted | Metric::MirrorExtra, ..) => {
                 self.say(Role::Subject, Fact::ReadBack { partition, record, is_read: false })
             }
-            (Figure::Skipped | Figure::Unprocessed, Some(group), _) if send.is_some() => {
+            (Metric::Skipped | Metric::Unprocessed, Some(group), _) if send.is_some() => {
                 self.say(Role::Subject, Fact::NeverProcessed { group, partition, record })
             }
             _ => {}
@@ -298,7 +298,7 @@ impl Story<'_, '_> {
                 self.follow(translated);
                 self.note_intervals(crossings.commit_beyond(group, partition, offset?)?);
             }
-            Distance::Translated(translated) if case.harm == Figure::Reprocessed => {
+            Distance::Translated(translated) if case.harm == Metric::Reprocessed => {
                 self.follow(translated);
                 self.note_initial_setting(Owner::Mirror, "offset.lag.max");
             }

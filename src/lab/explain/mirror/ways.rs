@@ -6,7 +6,7 @@ use faultline_config::mirror::MirrorConfig;
 use faultline_judge::{Mark, Stored};
 use faultline_protocol::{Placement, TopicPartition};
 use faultline_scenario::{FailoverOffsets, Mirror};
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_timeline::mirror::{Case, Records};
 use faultline_trace::MirrorEvent::{self, *};
 use faultline_trace::TraceKind;
@@ -189,17 +189,17 @@ impl<'r, 'a> Crossings<'r, 'a> {
     /// Returns `None` if the events do not show how the record was harmed.
     pub fn way(&self, Case { harm, value, group }: Case) -> Option<Way> {
         match harm {
-            Figure::Lost | Figure::MirrorMissing | Figure::Failed => self.absence(value),
-            Figure::MirrorAborted => Some(Way::Aborted),
-            Figure::MirrorExtra => self.removal(value).map(Way::Removed),
-            Figure::MirrorDuplicated => self.duplication(value),
-            Figure::Skipped => self.skip(group?, value),
-            Figure::Reprocessed => self.repetition(group?, value),
-            Figure::Unprocessed => {
+            Metric::Lost | Metric::MirrorMissing | Metric::Failed => self.absence(value),
+            Metric::MirrorAborted => Some(Way::Aborted),
+            Metric::MirrorExtra => self.removal(value).map(Way::Removed),
+            Metric::MirrorDuplicated => self.duplication(value),
+            Metric::Skipped => self.skip(group?, value),
+            Metric::Reprocessed => self.repetition(group?, value),
+            Metric::Unprocessed => {
                 let first = self.positions(group?, self.destination(value)?).next();
                 if first.is_none() { Some(Way::Unplaced) } else { None }
             }
-            Figure::Rto => self
+            Metric::Rto => self
                 .events(value)
                 .find(|at| self.is_on_target(*at) && self.group_at(*at) == group)
                 .map(Way::Continued),

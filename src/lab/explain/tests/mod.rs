@@ -1,15 +1,15 @@
 //! Accounts and diagnoses of short scripts of events, without a simulation.
 //!
 //! Each block of a script in `testdata` is one run, and `steps` has its verbs. The output lists the
-//! entries of the account, each with its diagnoses below it. Then come the figures of harm.
+//! entries of the account, each with its diagnoses below it. Then come the metrics of harm.
 
 mod random;
 mod steps;
 
-use faultline_account::{Account, Figures, Harmed, Place, Servers, View};
+use faultline_account::{Account, Harmed, Metrics, Place, Servers, View};
 use faultline_judge::Ruling;
 use faultline_testkit::script;
-use faultline_timeline::Figure;
+use faultline_timeline::Metric;
 use faultline_trace::saved_name;
 use itertools::Itertools as _;
 
@@ -17,7 +17,7 @@ use self::steps::ScriptedRun;
 use crate::{Diagnosis, Harm, Run, diagnose};
 
 #[test]
-fn scripts_have_their_entries_modes_and_figures() {
+fn scripts_have_their_entries_modes_and_metrics() {
     script::check("testdata", |text| run_blocks(text, describe));
 }
 
@@ -44,7 +44,7 @@ fn describe(run: &Run<'_>) -> String {
             lines.push(describe_part(run, entry.kind, part));
         }
     }
-    lines.push(describe_figures(&Figures::of(run.account)));
+    lines.push(describe_metrics(&Metrics::of(run.account)));
     lines.join("\n") + "\n"
 }
 
@@ -107,24 +107,24 @@ fn describe_part(run: &Run<'_>, kind: Harm, part: Diagnosis<'_, '_>) -> String {
 }
 
 /// Leaves out those that are zero, and says if losses or outages were not measured.
-fn describe_figures(figures: &Figures) -> String {
+fn describe_metrics(metrics: &Metrics) -> String {
     let mut shown = Vec::new();
-    for (&(view, figure), &value) in &figures.values {
-        let is_of_harm = Harm::of(figure).and_then(Harm::figure) == Some(figure);
+    for (&(view, metric), &value) in &metrics.values {
+        let is_of_harm = Harm::of(metric).and_then(Harm::metric) == Some(metric);
         if view == View::SOURCE && is_of_harm && value > 0 {
-            shown.push(format!("{}={value}", figure.name()));
+            shown.push(format!("{}={value}", metric.name()));
         }
     }
-    for figure in [Figure::Lost, Figure::WriteOutage] {
-        if figures.get(figure).is_none() {
-            shown.push(format!("{}=unmeasured", figure.name()));
+    for metric in [Metric::Lost, Metric::WriteOutage] {
+        if metrics.get(metric).is_none() {
+            shown.push(format!("{}=unmeasured", metric.name()));
         }
     }
 
     if shown.is_empty() {
-        return "figures: all 0".to_owned();
+        return "metrics: all 0".to_owned();
     }
-    format!("figures: {}", shown.join(" "))
+    format!("metrics: {}", shown.join(" "))
 }
 
 fn with_unit(kind: Harm, amount: u64) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use faultline_account::Figures;
+use faultline_account::Metrics;
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -39,7 +39,7 @@ proptest! {
     })]
 
     #[test]
-    fn parts_and_figures_add_up_to_the_harm_of_a_script(
+    fn parts_and_metrics_add_up_to_the_harm_of_a_script(
         lives in prop::collection::vec((select(LIVES), 3_000_000..9_000_000_u64), 1..12),
     ) {
         let mut script = RandomScript::new();
@@ -99,10 +99,10 @@ impl RandomScript {
 
     fn check(&self, run: &Run<'_>) {
         let text = &self.text;
-        let figures = Figures::of(run.account);
+        let metrics = Metrics::of(run.account);
         for (&kind, &amount) in &self.harm {
             let expected = if kind.is_time() { amount / 1_000 } else { amount };
-            assert_eq!(figures.total(kind).amount, expected, "the total of {kind} in\n{text}");
+            assert_eq!(metrics.total(kind).amount, expected, "the total of {kind} in\n{text}");
 
             let parts = diagnose_all(run, &run.account.counted(kind));
             let sum: u64 = parts.iter().map(|part| part.amount).sum();

@@ -16,7 +16,7 @@ use faultline_scenario::Variant;
 use faultline_testkit::log::orders;
 use faultline_testkit::partition_changed;
 use faultline_testkit::script::{Args, error_named};
-use faultline_timeline::{End, GroupFigures, Timeline};
+use faultline_timeline::{End, GroupMetrics, Timeline};
 use faultline_trace::history::HistoryEvent;
 use faultline_trace::outcome::FINAL_READER;
 use faultline_trace::{
@@ -141,7 +141,7 @@ impl ScriptedRun {
             history,
             events: self.trace.len() as u64,
             trace: Arc::new(self.trace.into()),
-            groups: self.placed.map(|_| timeline.complete_figures(GroupFigures::default())),
+            groups: self.placed.map(|_| timeline.complete_metrics(GroupMetrics::default())),
             timeline: timeline.into(),
             state: state.into(),
             started_at: Time::ZERO,

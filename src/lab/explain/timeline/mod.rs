@@ -7,7 +7,7 @@
 //! 3. A timeout or a limit joins the event that it has caused. Equal lines are folded.
 //! 4. At most [`LINES_MAX`] lines stay, by their [`Rank`].
 //!
-//! A figure without a witness gets the faults and the changes of the whole run. Each line is a
+//! A metric without a witness gets the faults and the changes of the whole run. Each line is a
 //! [`Statement`] that the verifier has accepted.
 
 mod scope;

@@ -26,7 +26,7 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::{self, Pool};
 use faultline_scenario::{Expectation, Fault, FaultKind, Scenario, Timeouts, Variant, Workload};
 use faultline_statement::words::Language;
-use faultline_verdict::Figure;
+use faultline_verdict::Metric;
 use strum::IntoEnumIterator as _;
 
 use self::focus::Focus;
@@ -104,7 +104,7 @@ impl Table {
         let is_paced = load::pace(only);
         let is_checked = |expected: &Expectation| {
             load::holds_for_any_length(expected)
-                && !(is_paced && expected.metric == Figure::Throughput.name())
+                && !(is_paced && expected.metric == Metric::Throughput.name())
         };
         let unchecked = only.expect.extract_if(.., |expected| !is_checked(expected)).collect();
 

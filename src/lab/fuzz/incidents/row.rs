@@ -6,7 +6,7 @@ use faultline_judge::{Class, Failure, RunOutcome};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{FaultKind, Scenario};
 use faultline_timeline::logs::holders;
-use faultline_verdict::{Check, ExpectationReport, Figure, JudgedRun, Language};
+use faultline_verdict::{Check, ExpectationReport, JudgedRun, Language, Metric};
 use serde::{Deserialize, Serialize};
 
 use super::Title;
@@ -52,8 +52,6 @@ pub struct Cell {
     pub text: String,
     #[serde(skip)]
     excess: i64,
-    #[serde(skip)]
-    pub figure: Option<Figure>,
 }
 
 /// A run that has failed.
@@ -87,7 +85,7 @@ impl Played {
     }
 
     pub fn of(scenario: &Scenario, outcome: &RunOutcome) -> Played {
-        let report = JudgedRun::with_figures(scenario, 0, outcome);
+        let report = JudgedRun::with_metrics(scenario, 0, outcome);
         let (failure, of_release) = known::judge(scenario, &report, Class::Bug);
 
         let expectations = &report.conclusion.expectations;
@@ -125,12 +123,11 @@ impl Cell {
                 Check::Failed | Check::Unchecked(_) => None,
             },
             value: expectation.actual,
-            text: match expectation.figure {
-                Some(figure) if figure.is_time() => Language::English.duration(expectation.actual),
+            text: match expectation.metric {
+                Some(metric) if metric.is_time() => Language::English.duration(expectation.actual),
                 Some(_) | None => expectation.found(),
             },
             excess: expectation.excess(),
-            figure: expectation.figure,
         }
     }
 
@@ -139,7 +136,7 @@ impl Cell {
     }
 
     pub fn is_loss(&self) -> bool {
-        self.has_failed() && self.figure == Some(Figure::Lost)
+        self.has_failed() && self.metric == Metric::Lost.name()
     }
 
     /// The higher, the worse.

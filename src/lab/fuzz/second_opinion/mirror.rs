@@ -9,7 +9,7 @@ use faultline_protocol::topic_of;
 use faultline_scenario::{Mirror, Workload};
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
 use faultline_trace::{MemberEvent, MirrorEvent, OperationError, TraceEvent, TraceKind, on_target};
-use faultline_verdict::{Figure, JudgedRun};
+use faultline_verdict::{JudgedRun, Metric};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -21,12 +21,12 @@ type Values = BTreeSet<u64>;
 /// A partition and an offset.
 type Place = (Name, i64);
 
-/// Returns the first figure of `runs[].failover` that is wrong.
+/// Returns the first metric of `runs[].failover` that is wrong.
 pub fn check(run: &Run<'_>, sends: &Sends, report: &JudgedRun) -> Option<Failure> {
-    let (Some(mirror), Some(failover)) = (&run.variant.mirror, &report.figures.failover) else {
+    let (Some(mirror), Some(failover)) = (&run.variant.mirror, &report.metrics.failover) else {
         return differs(
             "failover",
-            report.figures.failover.is_some(),
+            report.metrics.failover.is_some(),
             run.variant.mirror.is_some(),
         );
     };
@@ -38,11 +38,11 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &JudgedRun) -> Option<Failure
     let groups = both.groups();
     let (aborted, extra) = both.aborted_and_extra(&arrived);
     let sum =
-        |figure: fn(&Group) -> u64| groups.iter().map(figure).reduce(|one, other| one + other);
+        |metric: fn(&Group) -> u64| groups.iter().map(metric).reduce(|one, other| one + other);
 
     // A write outage can have begun earlier than the one that groups have. Its last send may have
     // failed up to a second before the failover.
-    let write_outage = report.figures.shown(Figure::WriteOutage);
+    let write_outage = report.metrics.shown(Metric::WriteOutage);
     let slack = if write_outage > 0 { write_outage + 1_001 } else { 0 };
     let rto_ms: Option<Vec<_>> = failover.groups.iter().map(|group| group.rto_ms).collect();
     let wrong_rto = failover.groups.iter().find_map(|reported| {
@@ -67,7 +67,7 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &JudgedRun) -> Option<Failure
         if missing.is_subset(&of_source) { Some(size(&of_source)) } else { None };
     let counts_extra = failed_over.is_none() && run.unreadable.is_empty();
 
-    let figures = [
+    let metrics = [
         differs(
             "failover-at",
             failover.at_ms,
@@ -98,7 +98,7 @@ pub fn check(run: &Run<'_>, sends: &Sends, report: &JudgedRun) -> Option<Failure
         differs("mirror-extra", failover.extra, if counts_extra { Some(extra) } else { None }),
         differs("failover-groups", &reported.sorted().collect(), &groups),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]

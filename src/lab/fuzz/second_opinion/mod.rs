@@ -1,4 +1,4 @@
-//! Computes figures of a run a second time, from all its events and as plainly as possible.
+//! Computes metrics of a run a second time, from all its events and as plainly as possible.
 //!
 //! It shares no code with the timeline. The timeline keeps running totals, and this module lists
 //! every wait and then adds them up. It also checks bounds that follow from the scenario alone,
@@ -25,7 +25,7 @@ use faultline_scenario::Variant;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
 use faultline_trace::outcome::End;
 use faultline_trace::{OperationError, Phase, TraceEvent, TraceKind};
-use faultline_verdict::{Figure, JudgedRun, View};
+use faultline_verdict::{JudgedRun, Metric, View};
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 pub use limits::wrong_limit;
@@ -35,7 +35,7 @@ pub use statements::{Explained, check_statements};
 /// A partition and a value.
 type RecordId = (Name, u64);
 
-/// Returns the first figure of `report` that is wrong. A run that did not reach its end is not
+/// Returns the first metric of `report` that is wrong. A run that did not reach its end is not
 /// checked.
 pub fn check(variant: &Variant, outcome: &RunOutcome, report: &JudgedRun) -> Option<Failure> {
     if outcome.end != End::Complete {
@@ -75,46 +75,46 @@ fn check_writes(
     sends: &writes::Sends,
     report: &JudgedRun,
 ) -> Option<Failure> {
-    let counts = report.figures.counts;
+    let counts = report.metrics.counts;
     let acked_and_missing = counts.acked_and_gone + counts.acked_and_deleted + counts.compacted;
     let latency = report
-        .figures
+        .metrics
         .produce_latency_ms
         .map(|latency| [latency.p50, latency.p99, latency.max].map(|ms| ms as u64));
-    let has_outage = report.figures.get(Figure::WriteOutage).is_some();
+    let has_outage = report.metrics.get(Metric::WriteOutage).is_some();
     let outages = if has_outage { Some(sends.outage_ms(run)) } else { None };
     let (outage, longest_outage) = outages.unzip();
 
-    let figures = [
+    let metrics = [
         differs("sent", counts.sent, own.sent),
         differs("acked", counts.acked, own.acked),
         differs("failed", counts.failed, own.failed),
         differs("aborted", counts.aborted, own.aborted),
         differs("lost", acked_and_missing, own.acked_and_missing),
         differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
-        differs("write-outage", report.figures.get(Figure::WriteOutage), outage),
+        differs("write-outage", report.metrics.get(Metric::WriteOutage), outage),
         differs(
             "longest-write-outage",
-            report.figures.get(Figure::LongestWriteOutage),
+            report.metrics.get(Metric::LongestWriteOutage),
             longest_outage,
         ),
         differs("latency", latency, sends.latency_ms(run)),
-        differs("throughput", report.figures.get(Figure::Throughput), sends.throughput(run)),
+        differs("throughput", report.metrics.get(Metric::Throughput), sends.throughput(run)),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
 fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Option<Failure> {
-    let readings = &report.figures.consumers.partitions;
-    let of_groups = report.figures.group_counts;
-    let exhausted = report.figures.shown(Figure::Exhausted);
+    let readings = &report.metrics.consumers.partitions;
+    let of_groups = report.metrics.group_counts;
+    let exhausted = report.metrics.shown(Metric::Exhausted);
     let repeated = run.duplicated().union(&reads.repeated).count() as u64
         + reads.repeated_foreign.len() as u64;
     let repeated_by_programs: u64 =
         report.applications.iter().map(|program| program.reprocessed).sum();
 
-    let figures = [
-        differs("stall", report.figures.get(Figure::Stall), reads.unread_ms),
+    let metrics = [
+        differs("stall", report.metrics.get(Metric::Stall), reads.unread_ms),
         differs(
             "unprocessed",
             readings.iter().map(|reading| reading.unprocessed).sum(),
@@ -128,11 +128,11 @@ fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Optio
         differs("processed", of_groups.processed, reads.processed),
         differs("reprocessed", of_groups.reprocessed, reads.reprocessed),
         differs("dead-lettered", of_groups.dead_lettered, reads.dead_lettered),
-        differs("late", report.figures.shown(Figure::Late), reads.late_ms),
+        differs("late", report.metrics.shown(Metric::Late), reads.late_ms),
         differs("lag", reported_lag(report), reads.lag),
         outside(
             "repeated",
-            report.figures.shown(Figure::Repeated),
+            report.metrics.shown(Metric::Repeated),
             repeated..=repeated + repeated_by_programs,
         ),
         // The events do not say which records compaction has replaced, or which deletion was
@@ -140,12 +140,12 @@ fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Optio
         outside("skipped", of_groups.skipped + exhausted, reads.skipped_and_kept..=reads.skipped),
         outside("exhausted", exhausted, reads.exhausted..=reads.skipped),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
 fn check_losses(run: &Run<'_>, own: &Counts, report: &JudgedRun) -> Option<Failure> {
-    let counts = report.figures.counts;
-    let figures = [
+    let counts = report.metrics.counts;
+    let metrics = [
         outside("lost or unreadable", counts.lost_or_unreadable, own.gone..=own.done_and_missing),
         exceeds(
             "deleted records are missing",
@@ -156,19 +156,19 @@ fn check_losses(run: &Run<'_>, own: &Counts, report: &JudgedRun) -> Option<Failu
         outside("unreadable-records", counts.unreadable, 0..=own.missing_in_unreadable),
         differs(
             "duplicated",
-            report.figures.shown_in(View::SOURCE, Figure::Duplicated),
+            report.metrics.shown_in(View::SOURCE, Metric::Duplicated),
             run.duplicated().len() as u64,
         ),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
 fn check_commits(run: &Run<'_>, report: &JudgedRun) -> Option<Failure> {
-    let groups = report.figures.groups.unwrap_or_default();
-    let commit_outage_ms = report.figures.get(Figure::CommitOutage);
+    let groups = report.metrics.groups.unwrap_or_default();
+    let commit_outage_ms = report.metrics.get(Metric::CommitOutage);
     let commits = commits::Commits::of(run);
 
-    let figures = [
+    let metrics = [
         differs(
             "committed-lag",
             groups.committed_lag,
@@ -179,23 +179,23 @@ fn check_commits(run: &Run<'_>, report: &JudgedRun) -> Option<Failure> {
         differs("commits were tried", commit_outage_ms.is_some(), commits.has_tried),
         outside("commit-outage", commit_outage_ms.unwrap_or(0), commits.outage_ms),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
-/// Checks the figures of the run as a whole, and the bounds that hold between figures.
+/// Checks the metrics of the run as a whole, and the bounds that hold between metrics.
 fn check_totals(
     run: &Run<'_>,
     own: &Counts,
     reads: &reads::Reads,
     report: &JudgedRun,
 ) -> Option<Failure> {
-    let counts = report.figures.counts;
+    let counts = report.metrics.counts;
     let acked_and_missing = counts.acked_and_gone + counts.acked_and_deleted + counts.compacted;
-    let groups = report.figures.groups.unwrap_or_default();
+    let groups = report.metrics.groups.unwrap_or_default();
     let lag = reported_lag(report);
     let least_unavailable = writes::least_unavailable_ms(run);
 
-    let figures = [
+    let metrics = [
         differs("read", counts.read, run.read_back.len() as u64),
         exceeds(
             "rebalances fit into the run",
@@ -209,7 +209,7 @@ fn check_totals(
         ),
         differs(
             "under-replicated",
-            report.figures.shown(Figure::UnderReplicated),
+            report.metrics.shown(Metric::UnderReplicated),
             run.under_replicated_ms(),
         ),
         differs(
@@ -228,25 +228,25 @@ fn check_totals(
         exceeds(
             "silence under load is an outage",
             least_unavailable,
-            report.figures.shown(Figure::WriteOutage),
+            report.metrics.shown(Metric::WriteOutage),
         ),
         exceeds("records pile up while a group is still", reads.least_lag, lag),
         exceeds(
             "a still group does not read",
             reads.least_unread_ms,
-            report.figures.get(Figure::Stall).unwrap_or(0),
+            report.metrics.get(Metric::Stall).unwrap_or(0),
         ),
         exceeds(
             "outages fit into the run",
-            report.figures.shown(Figure::WriteOutage),
+            report.metrics.shown(Metric::WriteOutage),
             report.recording.sim_ms,
         ),
     ];
-    figures.into_iter().flatten().next()
+    metrics.into_iter().flatten().next()
 }
 
 fn reported_lag(report: &JudgedRun) -> u64 {
-    report.figures.consumers.partitions.iter().map(|partition| partition.lag).fold(0, u64::max)
+    report.metrics.consumers.partitions.iter().map(|partition| partition.lag).fold(0, u64::max)
 }
 
 /// Whether the application treats a send without an acknowledgement as written.
@@ -264,18 +264,18 @@ fn grouped<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>
     groups
 }
 
-fn differs<T: PartialEq + std::fmt::Debug>(figure: &str, reported: T, own: T) -> Option<Failure> {
+fn differs<T: PartialEq + std::fmt::Debug>(metric: &str, reported: T, own: T) -> Option<Failure> {
     if reported == own {
         return None;
     }
-    Some(failure(figure, format!("the report has {reported:?}, and the events give {own:?}")))
+    Some(failure(metric, format!("the report has {reported:?}, and the events give {own:?}")))
 }
 
-fn outside(figure: &str, reported: u64, own: RangeInclusive<u64>) -> Option<Failure> {
+fn outside(metric: &str, reported: u64, own: RangeInclusive<u64>) -> Option<Failure> {
     if own.contains(&reported) {
         return None;
     }
-    Some(failure(figure, format!("the report has {reported}, and the events give {own:?}")))
+    Some(failure(metric, format!("the report has {reported}, and the events give {own:?}")))
 }
 
 fn exceeds(bound: &str, smaller: u64, larger: u64) -> Option<Failure> {

@@ -18,7 +18,7 @@ use super::{RecordId, Run};
 /// A record that waits for longer than this many seconds is late.
 const LATE_S: f64 = 20.0;
 
-/// The figures of all groups. Throughout this module, a `usize` is the index of an event.
+/// The metrics of all groups. Throughout this module, a `usize` is the index of an event.
 #[derive(Default)]
 pub struct Reads {
     pub unread_ms: Option<u64>,

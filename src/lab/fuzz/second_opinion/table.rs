@@ -1,18 +1,18 @@
-//! Expectations and tables look figures up by name. This checks that they get the same numbers that
+//! Expectations and tables look metrics up by name. This checks that they get the same numbers that
 //! the other checks have compared with the events.
 
 use faultline_judge::Failure;
-use faultline_verdict::{Figure, JudgedRun, View};
+use faultline_verdict::{JudgedRun, Metric, View};
 
 use super::differs;
 
-/// Returns the first figure that differs from its count.
+/// Returns the first metric that differs from its count.
 pub fn check(run: &JudgedRun) -> Option<Failure> {
-    use Figure::*;
-    let counts = run.figures.counts;
-    let groups = run.figures.group_counts;
+    use Metric::*;
+    let counts = run.metrics.counts;
+    let groups = run.metrics.group_counts;
     let programs = &run.applications;
-    let readings = &run.figures.consumers.partitions;
+    let readings = &run.metrics.consumers.partitions;
     let unprocessed: u64 = readings.iter().map(|reading| reading.unprocessed).sum();
 
     let on_source = [
@@ -36,16 +36,16 @@ pub fn check(run: &JudgedRun) -> Option<Failure> {
         ),
         (DeadLettered, groups.dead_lettered),
         (Lag, readings.iter().map(|reading| reading.lag).max().unwrap_or(0)),
-        (WriteOutage, run.figures.pauses.sum_ms),
+        (WriteOutage, run.metrics.pauses.sum_ms),
     ];
-    for (figure, count) in on_source {
-        let failure = differs(figure.name(), run.figures.shown_in(View::SOURCE, figure), count);
+    for (metric, count) in on_source {
+        let failure = differs(metric.name(), run.metrics.shown_in(View::SOURCE, metric), count);
         if failure.is_some() {
             return failure;
         }
     }
 
-    let target = run.figures.failover.as_ref()?;
+    let target = run.metrics.failover.as_ref()?;
     let missing = if target.written > 0 { Some(target.missing) } else { None };
     let on_target = [
         (Lost, missing),
@@ -60,7 +60,7 @@ pub fn check(run: &JudgedRun) -> Option<Failure> {
         (MirrorExtra, target.extra),
         (Rto, target.rto_ms),
     ];
-    on_target.into_iter().find_map(|(figure, count)| {
-        differs(figure.name(), run.figures.get_in(View::TARGET, figure), count)
+    on_target.into_iter().find_map(|(metric, count)| {
+        differs(metric.name(), run.metrics.get_in(View::TARGET, metric), count)
     })
 }

@@ -20,7 +20,7 @@ const FIRST_SKIPPED_MAX: usize = 8;
 /// One group that the history names. A record counts as processed when a successful poll returned
 /// it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
-pub struct GroupFigures {
+pub struct GroupMetrics {
     pub group: String,
     /// The number of distinct records processed, however many offsets each has.
     pub processed: u64,
@@ -91,7 +91,7 @@ pub fn overwritten(events: &[HistoryEvent], anomalies: &Anomalies) -> BTreeSet<(
 }
 
 /// The groups in the order of their names.
-pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
+pub fn metrics(facts: &Facts<'_>) -> Vec<GroupMetrics> {
     let groups = facts.groups();
     if groups.is_empty() {
         return Vec::new();
@@ -99,20 +99,20 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
 
     let orders = VersionOrders::of(facts);
     let reads = Reads::of(facts, &orders, &groups);
-    let empty = |group: &str| GroupFigures { group: group.to_owned(), ..GroupFigures::default() };
-    let mut all: BTreeMap<&str, GroupFigures> =
+    let empty = |group: &str| GroupMetrics { group: group.to_owned(), ..GroupMetrics::default() };
+    let mut all: BTreeMap<&str, GroupMetrics> =
         groups.values().map(|group| (*group, empty(group))).collect();
 
     for (&key, spans) in &reads.spans {
         for (consumer, span) in spans {
             let Consumer::Group(group) = *consumer else { continue };
-            let figures = all.get_mut(group).expect("every group has figures");
-            figures.add_processed(&reads.records[&(key, *consumer)]);
-            reads.add_skipped(facts, &orders, key, group, span, figures);
+            let metrics = all.get_mut(group).expect("every group has metrics");
+            metrics.add_processed(&reads.records[&(key, *consumer)]);
+            reads.add_skipped(facts, &orders, key, group, span, metrics);
         }
     }
-    for (group, figures) in &mut all {
-        figures.missed = reads.missed_by(facts, group);
+    for (group, metrics) in &mut all {
+        metrics.missed = reads.missed_by(facts, group);
     }
     all.into_values().collect()
 }
@@ -165,7 +165,7 @@ impl<'a> Reads<'a> {
         key: KeyId,
         group: &'a str,
         span: &RangeInclusive<i64>,
-        figures: &mut GroupFigures,
+        metrics: &mut GroupMetrics,
     ) {
         let consumer = Consumer::Group(group);
         let records = &self.records[&(key, consumer)];
@@ -196,11 +196,11 @@ impl<'a> Reads<'a> {
                 offset,
                 value: value.value.to_json(),
             };
-            figures.add_skipped(record, is_read);
+            metrics.add_skipped(record, is_read);
         }
     }
 
-    /// Counts [`GroupFigures::missed`].
+    /// Counts [`GroupMetrics::missed`].
     fn missed_by(&self, facts: &Facts<'_>, group: &str) -> u64 {
         let mut topics = BTreeSet::new();
         let mut processed = BTreeSet::new();
@@ -225,7 +225,7 @@ fn is_acknowledged(facts: &Facts<'_>, value: &ValueFacts<'_>) -> bool {
     value.writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Ok)
 }
 
-impl GroupFigures {
+impl GroupMetrics {
     /// Records of one partition with their offsets, sorted.
     fn add_processed(&mut self, records: &[(ValueId, i64)]) {
         for times in records.chunk_by(|a, b| a.0 == b.0) {
@@ -254,15 +254,15 @@ mod tests {
 
     fn of(text: &str) -> Vec<(String, [u64; 3])> {
         let history = history(&format!("0 ok send x:a@0 x:b@1 x:c@2 x:d@5\n{text}"));
-        let figures = figures(&Facts::of(&history));
-        figures.into_iter().map(|g| (g.group, [g.processed, g.reprocessed, g.skipped])).collect()
+        let metrics = metrics(&Facts::of(&history));
+        metrics.into_iter().map(|g| (g.group, [g.processed, g.reprocessed, g.skipped])).collect()
     }
 
     #[test]
     fn members_process_reprocess_and_skip_together() {
-        let figures = of("1 ok poll group=g x:a@0 x:b@1\n2 ok poll group=g x:b@1 x:d@5\n\
+        let metrics = of("1 ok poll group=g x:a@0 x:b@1\n2 ok poll group=g x:b@1 x:d@5\n\
              3 ok poll group=h x:a@0 x:b@1 x:c@2");
-        assert_eq!(figures, [("g".to_owned(), [3, 1, 1]), ("h".to_owned(), [3, 0, 0])]);
+        assert_eq!(metrics, [("g".to_owned(), [3, 1, 1]), ("h".to_owned(), [3, 0, 0])]);
         assert!(of("1 ok poll x:a@0").is_empty(), "no group is named");
     }
 
@@ -276,8 +276,8 @@ mod tests {
     fn a_record_at_two_offsets_is_one_that_is_processed_twice() {
         let history =
             history("0 ok send x:a@0 x:b@1 x:c@2\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:b@3");
-        let figures = &figures(&Facts::of(&history))[0];
-        assert_eq!((figures.processed, figures.reprocessed, figures.written_twice), (3, 1, 1));
+        let metrics = &metrics(&Facts::of(&history))[0];
+        assert_eq!((metrics.processed, metrics.reprocessed, metrics.written_twice), (3, 1, 1));
     }
 
     #[test]

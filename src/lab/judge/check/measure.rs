@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::availability::without_successful_send;
 use super::facts::{Facts, KeyId, Op, OpId, ValueId};
-use super::groups::{self, GroupFigures};
+use super::groups::{self, GroupMetrics};
 
 /// The number of most often consumed records that are listed.
 const MOST_CONSUMED_MAX: usize = 8;
@@ -31,7 +31,7 @@ pub struct Measured {
     /// Per key; the time between two successful sends during which a send was pending.
     pub without_successful_send_ms: BTreeMap<String, Percentiles>,
     pub consumed: Consumed,
-    pub groups: Vec<GroupFigures>,
+    pub groups: Vec<GroupMetrics>,
 }
 
 /// The number of values by outcome. `sent` = `acknowledged` + `failed` + `unknown`.
@@ -113,7 +113,7 @@ pub fn measure(history: &Vec<HistoryEvent>) -> Measured {
             })
             .collect(),
         consumed: consumed(&facts),
-        groups: groups::figures(&facts),
+        groups: groups::metrics(&facts),
     }
 }
 

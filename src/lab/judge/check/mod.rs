@@ -33,7 +33,7 @@ pub use evidence::{
 };
 use faultline_trace::history::Operations;
 pub use groups::overwritten;
-pub use groups::{GroupFigures, SkippedRecord};
+pub use groups::{GroupMetrics, SkippedRecord};
 pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Percentiles, measure};
 
 /// The evidence of each anomaly, one entry per case. Anomalies without a case are absent.

@@ -1,14 +1,14 @@
 //! Consumer groups. The number after `joins`, `owns`, `stored` and `begins` is a generation.
 
 use faultline_protocol::TopicPartition;
-use faultline_trace::outcome::GroupFigures;
+use faultline_trace::outcome::GroupMetrics;
 use faultline_trace::{TraceEvent, TraceKind};
 
 use super::story::{Story, told};
 
-/// The figures if the run ended now.
-fn figures(story: &Story) -> GroupFigures {
-    story.state.groups.figures(story.now).expect("there is a group")
+/// The metrics if the run ended now.
+fn metrics(story: &Story) -> GroupMetrics {
+    story.state.groups.metrics(story.now).expect("there is a group")
 }
 
 fn skipped(story: &Story) -> usize {
@@ -43,7 +43,7 @@ fn time_without_an_owner_counts_from_the_first_full_assignment_to_the_end() {
     );
     story.state.groups.end(story.now);
     story.also("at 400; c2 releases in=orders-1");
-    assert_eq!((figures(&story).unowned_ms, figures(&story).rebalances), (57, 3));
+    assert_eq!((metrics(&story).unowned_ms, metrics(&story).rebalances), (57, 3));
 }
 
 #[test]
@@ -52,13 +52,13 @@ fn time_without_a_topic_is_no_time_without_an_owner() {
         "healthy; c1 subscribes; c1 owns 1; delete; c1 releases; at 100; isr 1/0 1 in=orders#2-0; \
          at 107; c1 owns 2",
     );
-    assert_eq!(figures(&story).unowned_ms, 7);
+    assert_eq!(metrics(&story).unowned_ms, 7);
 }
 
 #[test]
 fn a_generation_of_a_deleted_group_counts_as_a_rebalance_of_its_own() {
     assert_eq!(
-        figures(&told("c1 subscribes; c1 owns 1; c1 releases; group deleted; c1 owns 1"))
+        metrics(&told("c1 subscribes; c1 owns 1; c1 releases; group deleted; c1 owns 1"))
             .rebalances,
         2
     );

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::verdict::{found, in_unit, limit_of, name_of};
 use crate::page::quote;
 use crate::phrases::{run_arguments, scenario_arguments, set_options};
-use crate::{Check, Figure, Goal, Harm, JudgedRun, Language, Remedy, RemedyKind, TriedChange};
+use crate::{Check, Goal, Harm, JudgedRun, Language, Metric, Remedy, RemedyKind, TriedChange};
 
 /// The file of a report that has the scenario with the change of the answer,
 /// if no option can make it.
@@ -31,7 +31,7 @@ pub(super) struct Fix {
     pub rows: Vec<Trial>,
     /// The value of the run itself, and its bar. `None` if the trials ran on a copy.
     pub unchanged: Option<(String, u64)>,
-    /// The limit of the figure in question, and its place among the bars of the rows.
+    /// The limit of the metric in question, and its place among the bars of the rows.
     pub limit: Option<(String, u64)>,
     /// What limits the result, and its price. Each is a paragraph.
     pub notes: Vec<String>,
@@ -96,8 +96,8 @@ impl Fix {
         let limit = limit.filter(|limit| *limit > 0);
         let own = match goal.harm {
             _ if experiment.small_copy.is_some() => None,
-            Harm::Beyond(bound) => run.figures.get_in(bound.view, bound.figure),
-            harm => Some(run.figures.total(harm).amount),
+            Harm::Beyond(bound) => run.metrics.get_in(bound.view, bound.metric),
+            harm => Some(run.metrics.total(harm).amount),
         };
         let values = shown.clone().filter_map(|tried| tried.worst).chain(limit).chain(own);
         let highest = values.fold(1, u64::max);
@@ -239,7 +239,7 @@ fn limits_and_price(remedy: &Remedy, language: Language) -> Vec<String> {
 pub(super) fn about_copy(run: &JudgedRun, language: Language) -> Option<String> {
     let experiment = run.experiment.as_ref()?;
     let copy = experiment.small_copy.as_ref()?;
-    let all = run.figures.shown(Figure::Sent);
+    let all = run.metrics.shown(Metric::Sent);
     let fields = json!({ "records": copy.records, "all": all, "is_weighted": copy.is_weighted });
     let mut sentences = vec![language.say("on-small-copy", fields)];
 

@@ -8,14 +8,14 @@ use serde_json::json;
 use super::{remedy_text, text_of};
 use crate::harm_line::{first_line, why_lag_stays};
 use crate::story::Worded;
-use crate::{Figure, JudgedRun, Language};
+use crate::{JudgedRun, Language, Metric};
 
 /// The answer of one run, for programs. It describes the first mode. A part that is not known is
 /// `None`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct AnswerJson {
-    /// The figure or the check in question. Without a question, it is that of the first harm.
-    pub figure: Option<&'static str>,
+    /// The metric or the check in question. Without a question, it is that of the first harm.
+    pub metric: Option<&'static str>,
     pub harm: Option<String>,
     /// The name of the failure mode.
     pub mode: Option<String>,
@@ -45,7 +45,7 @@ pub fn answer(run: &JudgedRun, language: Language) -> AnswerJson {
     let remedy = run.experiment.as_ref().zip(run.remedy.as_ref());
 
     let of_harm =
-        run.harms.first().map(|harm| harm.kind.figure().map_or(harm.kind.name(), Figure::name));
+        run.harms.first().map(|harm| harm.kind.metric().map_or(harm.kind.name(), Metric::name));
     let mode = match first {
         Some(first) if first.mode.is_some() => Some(first.name.clone()),
         _ => story.and_then(|story| story.mode).map(|mode| mode.name().to_owned()),
@@ -60,7 +60,7 @@ pub fn answer(run: &JudgedRun, language: Language) -> AnswerJson {
     });
 
     AnswerJson {
-        figure: run.question.map(|question| question.metric).or(of_harm),
+        metric: run.question.map(|question| question.metric).or(of_harm),
         harm: first_line(run, None, language),
         mode,
         cause: cause(run, language),

@@ -2,7 +2,7 @@
 //! print. It has five parts:
 //!
 //! 1. The verdict, in `verdict`.
-//! 2. Why, if a failure mode fits the witness of the figure in question.
+//! 2. Why, if a failure mode fits the witness of the metric in question.
 //! 3. What happened to that witness, and the faults that its harm needs.
 //! 4. The fix, in `fix`.
 //! 5. The other harms, and a command to continue with.
@@ -39,7 +39,7 @@ use crate::mirror::amounts_across;
 use crate::phrases::{command_of, run_arguments, spaced};
 use crate::seeds::{allowed_modes, further_seeds};
 use crate::story::{Worded, left_out};
-use crate::{ExpectationReport, Figure, Harm, JudgedRun, Language, Mode, RemedyKind, Verdict};
+use crate::{ExpectationReport, Harm, JudgedRun, Language, Metric, Mode, RemedyKind, Verdict};
 
 /// The most problems that an answer lists. The report has all.
 const PROBLEMS_MAX: usize = 5;
@@ -185,7 +185,7 @@ pub fn interest(run: &JudgedRun) -> impl Ord + use<> {
     let expectations = &run.conclusion.expectations;
     let failed = expectations.iter().position(ExpectationReport::has_failed);
     let failure = failed.map(|nth| (Reverse(nth), expectations[nth].excess()));
-    let acked_and_gone = run.figures.counts.acked_and_gone;
+    let acked_and_gone = run.metrics.counts.acked_and_gone;
 
     (
         run.conclusion.verdict,
@@ -197,7 +197,7 @@ pub fn interest(run: &JudgedRun) -> impl Ord + use<> {
         amounts_across(run),
         (acked_and_gone > 0, !is_harmless(run), acked_and_gone),
         attention(run),
-        Harm::ALL.map(|harm| run.figures.total(harm).amount),
+        Harm::ALL.map(|harm| run.metrics.total(harm).amount),
     )
 }
 
@@ -208,7 +208,7 @@ fn status(all: &[JudgedRun], run: &JudgedRun) -> (&'static str, Tone) {
         verdict::has_harmed_records(it) || (it.is_positive && verdict::is_about_harm(it))
     });
     let has_lost = all.iter().any(|run| {
-        run.figures.shown(Figure::Lost) + run.figures.shown(Figure::UnreadableRecords) > 0
+        run.metrics.shown(Metric::Lost) + run.metrics.shown(Metric::UnreadableRecords) > 0
     });
     let tone = if all.iter().all(is_harmless) { Tone::Good } else { Tone::Harm };
 
@@ -256,7 +256,7 @@ pub(crate) fn names_among(run: &JudgedRun, all: &[JudgedRun], language: Language
     parts
 }
 
-/// Says which figure of which run is explained, as far as the verdict leaves that open.
+/// Says which metric of which run is explained, as far as the verdict leaves that open.
 fn qualifiers(
     run: &JudgedRun,
     all: &[JudgedRun],
@@ -273,7 +273,7 @@ fn qualifiers(
         let mut harmful = results.rows().into_iter().filter(|row| row.tone > Tone::Good).peekable();
         let is_only_one = harmful.peek().is_some() && harmful.all(|row| row.name == name);
         if !is_only_one {
-            parts.push(language.say("figure-name", json!({ "name": name })));
+            parts.push(language.say("metric-name", json!({ "name": name })));
         }
     }
     parts.extend(names_among(run, all, language));
@@ -322,7 +322,7 @@ fn notes(run: &JudgedRun, all: &[JudgedRun], language: Language) -> Vec<String> 
         notes.push(warning.get(language).to_owned());
     }
 
-    let consumers = &run.figures.consumers;
+    let consumers = &run.metrics.consumers;
     for (message, names) in
         [("remark-idle", &consumers.idle_members), ("remark-unjoined", &consumers.unjoined_members)]
     {
@@ -511,7 +511,7 @@ fn other_harms(
     shown: &[&str],
     language: Language,
 ) -> Option<String> {
-    // The witness of a figure is the same wait under another name.
+    // The witness of a metric is the same wait under another name.
     let witness = run.question.and_then(|question| question.harm).filter(|harm| harm.is_time());
 
     let mut parts = Vec::new();
@@ -525,7 +525,7 @@ fn other_harms(
     }
 
     let mut errors: IndexMap<_, u64> = IndexMap::new();
-    for seen in run.figures.client_errors.iter().sorted_by_key(|errors| !errors.is_fatal) {
+    for seen in run.metrics.client_errors.iter().sorted_by_key(|errors| !errors.is_fatal) {
         *errors.entry((seen.error, seen.is_fatal)).or_default() += seen.count;
     }
     for ((error, fatal), amount) in errors {

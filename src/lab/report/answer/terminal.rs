@@ -186,13 +186,13 @@ fn write_rows(text: &mut String, rows: &[Row], look: Look) {
 
 fn write_variants(text: &mut String, header: &[String], variants: &[Variant], look: Look) {
     let [first_title, titles @ .., last_title] = header else { return };
-    let column = |nth: usize| variants.iter().map(move |variant| &variant.figures[nth]);
+    let column = |nth: usize| variants.iter().map(move |variant| &variant.metrics[nth]);
     let widths =
         Vec::from_iter((0..titles.len()).map(|nth| widest(column(nth).chain([&titles[nth]]))));
-    let figures_width: usize = widths.iter().map(|width| width + 3).sum();
+    let metrics_width: usize = widths.iter().map(|width| width + 3).sum();
 
-    // A name that leaves no room for the figures gets a line of its own.
-    let room = look.width.saturating_sub(2 + figures_width);
+    // A name that leaves no room for the metrics gets a line of its own.
+    let room = look.width.saturating_sub(2 + metrics_width);
     let names = variants.iter().map(|variant| &variant.name).chain([first_title]);
     let names_width = widest(names.filter(|name| name.width() <= room));
     let line = |name: &str, cells: &[String]| {
@@ -200,8 +200,8 @@ fn write_variants(text: &mut String, header: &[String], variants: &[Variant], lo
         format!("  {}{}", left(name, names_width), String::from_iter(cells))
     };
 
-    // The expectations stand beside the figures only if none of them has to wrap there.
-    let beside = 2 + names_width + figures_width + 3;
+    // The expectations stand beside the metrics only if none of them has to wrap there.
+    let beside = 2 + names_width + metrics_width + 3;
     let phrases = variants.iter().flat_map(|variant| &variant.expectations).map(|row| &row.text);
     let are_beside = beside + 2 + widest(phrases) <= look.width;
     let mut heading = line(first_title, titles);
@@ -214,13 +214,13 @@ fn write_variants(text: &mut String, header: &[String], variants: &[Variant], lo
     }
     let _ = writeln!(text, "{}", look.paint(FAINT, &heading));
 
-    for Variant { name, figures, expectations } in variants {
+    for Variant { name, metrics, expectations } in variants {
         let has_own_line = name.width() > names_width;
         if has_own_line {
             wrap(text, name, "  ", look);
         }
 
-        let cells = line(if has_own_line { "" } else { name }, figures);
+        let cells = line(if has_own_line { "" } else { name }, metrics);
         if are_beside && !expectations.is_empty() {
             write_expectations(text, left(&cells, beside), expectations, look);
         } else {
@@ -301,7 +301,7 @@ fn write_fix(text: &mut String, fix: &Fix, look: Look) {
         (None, None) => look.write(text, "1", label),
     }
 
-    // A long change wraps within its column, and has its figures beside its first line.
+    // A long change wraps within its column, and has its metrics beside its first line.
     let column = |nth: usize| rows.clone().chain([header]).map(move |row| &row[nth]);
     let values = widest(column(1));
     let room = look.width.saturating_sub(2 + 3 + values + 3 + widest(column(2)));

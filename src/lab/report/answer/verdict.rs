@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Tone;
 use crate::headline::variant_name;
 use crate::phrases::spaced;
-use crate::{Check, ExpectationReport, Figure, Harm, JudgedRun, Language, Verdict};
+use crate::{Check, ExpectationReport, Harm, JudgedRun, Language, Metric, Verdict};
 
 /// A table has at most this many columns, apart from those of harm to records.
 const COLUMNS_MAX: usize = 3;
@@ -41,7 +41,7 @@ const RECORD_HARMS: [Harm; 10] = {
 pub(crate) enum Results {
     /// The rows of the only variant. Those that do not pass come first.
     Rows(Vec<Row>),
-    /// `header` has the titles of the names, of each figure and of the expectations.
+    /// `header` has the titles of the names, of each metric and of the expectations.
     Variants { header: Vec<String>, variants: Vec<Variant> },
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Row {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(crate) struct Variant {
     pub name: String,
-    pub figures: Vec<String>,
+    pub metrics: Vec<String>,
     pub expectations: Vec<Row>,
 }
 
@@ -79,7 +79,7 @@ struct Tally<'a> {
 }
 
 impl Results {
-    /// Also returns the names of the figures that they show for the variant with this `label`.
+    /// Also returns the names of the metrics that they show for the variant with this `label`.
     pub fn of(all: &[JudgedRun], label: &str, language: Language) -> (Results, Vec<&'static str>) {
         let variants = Vec::from_iter(all.chunk_by(|one, other| one.label == other.label));
         let own = variants.iter().find(|runs| runs[0].label == label).expect("it is among all");
@@ -103,16 +103,16 @@ impl Results {
         }
 
         let columns = columns(&variants);
-        shown.extend(columns.iter().map(|figure| figure.name()));
+        shown.extend(columns.iter().map(|metric| metric.name()));
 
         let (title, names) = names_of(&variants, all, language);
         let mut header = vec![title];
-        header.extend(columns.iter().map(|figure| title_of(*figure, all, language)));
+        header.extend(columns.iter().map(|metric| title_of(*metric, all, language)));
         header.push(language.plain("heading-expected"));
 
         let variants = variants.iter().zip(names).map(|(runs, name)| Variant {
             name,
-            figures: columns.iter().map(|figure| cell(runs, *figure, language)).collect(),
+            metrics: columns.iter().map(|metric| cell(runs, *metric, language)).collect(),
             expectations: expectation_rows(runs, &columns, language),
         });
         (Results::Variants { header, variants: variants.collect() }, shown)
@@ -154,7 +154,7 @@ pub(super) fn harms_of(runs: &[JudgedRun]) -> Vec<Harm> {
     for run in runs {
         let named = run.harms.iter().map(|total| total.kind);
         let of_records = RECORD_HARMS.into_iter().filter(|harm| {
-            run.figures.total(*harm).amount > 0 && run.figures.reaches_clients(*harm)
+            run.metrics.total(*harm).amount > 0 && run.metrics.reaches_clients(*harm)
         });
         for harm in named.chain(of_records).filter(|harm| !matches!(harm, Harm::Beyond(_))) {
             harms.entry(name_of(harm)).or_insert(harm);
@@ -165,12 +165,12 @@ pub(super) fn harms_of(runs: &[JudgedRun]) -> Vec<Harm> {
 
 /// The name under which `[expect]` knows a harm.
 pub(crate) fn name_of(harm: Harm) -> &'static str {
-    harm.figure().map_or(harm.name(), Figure::name)
+    harm.metric().map_or(harm.name(), Metric::name)
 }
 
 /// The largest amount of a harm in these runs, and the first run that has it.
 pub(super) fn most_of(runs: &[JudgedRun], harm: Harm, language: Language) -> (String, &JudgedRun) {
-    let amount = |run: &&JudgedRun| run.figures.total(harm).amount;
+    let amount = |run: &&JudgedRun| run.metrics.total(harm).amount;
     let worst = runs.iter().rev().max_by_key(amount).expect("a variant has runs");
     (in_unit(harm.is_time(), amount(&worst), language), worst)
 }
@@ -187,7 +187,7 @@ fn harm_row(runs: &[JudgedRun], harm: Harm, language: Language) -> Row {
 
     let mut remark = String::new();
     if runs.len() > 1 {
-        let hits = runs.iter().filter(|run| run.figures.total(harm).amount > 0).count();
+        let hits = runs.iter().filter(|run| run.metrics.total(harm).amount > 0).count();
         let fields = json!({ "hits": hits, "seeds": runs.len(), "seed": worst.seed.to_string() });
         remark = language.say("harm-on-seeds", fields);
     }
@@ -210,7 +210,7 @@ impl Row {
         let model = run.recording.model.as_ref();
         let Some(range) = model.and_then(|model| model.range(name, topic)) else { return self };
 
-        let is_time = name.parse().is_ok_and(Figure::is_time);
+        let is_time = name.parse().is_ok_and(Metric::is_time);
         let [least, most] = [range.start(), range.end()].map(|it| in_unit(is_time, *it, language));
         let fields = json!({ "low": least, "high": most, "is_constant": least == most });
         let on_model = language.say("row-model", fields);
@@ -227,16 +227,16 @@ impl Row {
 
 /// What is left to say about runs without any expectation or harm.
 fn plain_rows(runs: &[JudgedRun], language: Language) -> Vec<Row> {
-    use Figure::{Acked, CommittedLag, Latency, Lost, Processed, ProcessingDelay};
+    use Metric::{Acked, CommittedLag, Latency, Lost, Processed, ProcessingDelay};
 
     let mut rows = Vec::new();
-    for figure in [Lost, Acked, Processed, Latency, ProcessingDelay, CommittedLag] {
-        if runs.iter().any(|run| run.figures.get(figure).is_some()) {
-            let name = figure.name().to_owned();
-            let value = cell(runs, figure, language);
+    for metric in [Lost, Acked, Processed, Latency, ProcessingDelay, CommittedLag] {
+        if runs.iter().any(|run| run.metrics.get(metric).is_some()) {
+            let name = metric.name().to_owned();
+            let value = cell(runs, metric, language);
             let text = language.say("row-value", json!({ "name": name, "value": value }));
             let row = Row { mark: "", tone: Tone::Plain, name, value, remark: String::new(), text };
-            rows.push(row.with_model(&runs[0], figure.name(), None, language));
+            rows.push(row.with_model(&runs[0], metric.name(), None, language));
         }
     }
     rows
@@ -244,10 +244,10 @@ fn plain_rows(runs: &[JudgedRun], language: Language) -> Vec<Row> {
 
 /// `50 of 500`. A mirror's target has other totals, so it gets none.
 fn with_records_sent(lost: String, run: &JudgedRun, language: Language) -> String {
-    if run.figures.has_mirror {
+    if run.metrics.has_mirror {
         return lost;
     }
-    language.say("part-of-all", json!({ "part": lost, "all": run.figures.counts.sent }))
+    language.say("part-of-all", json!({ "part": lost, "all": run.metrics.counts.sent }))
 }
 
 /// Each expectation of a variant, in the order of its file.
@@ -279,7 +279,7 @@ fn tallies(runs: &[JudgedRun]) -> Vec<Tally<'_>> {
 }
 
 /// The phrase of a row leaves out a value that one of the `columns` shows.
-fn expectation_rows(runs: &[JudgedRun], columns: &[Figure], language: Language) -> Vec<Row> {
+fn expectation_rows(runs: &[JudgedRun], columns: &[Metric], language: Language) -> Vec<Row> {
     let mut tallies = tallies(runs);
     tallies.sort_by_key(|tally| (!tally.worst.has_failed(), tally.worst.is_checked()));
 
@@ -300,7 +300,7 @@ fn expectation_rows(runs: &[JudgedRun], columns: &[Figure], language: Language) 
 }
 
 impl Tally<'_> {
-    fn row(&self, columns: &[Figure], language: Language) -> Row {
+    fn row(&self, columns: &[Metric], language: Language) -> Row {
         let Tally { worst, run, passed, seeds, varies } = *self;
         let (mark, tone) = match worst.check {
             Check::Met if is_about_harm(worst) && worst.is_positive => ("✓", Tone::Harm),
@@ -330,7 +330,7 @@ impl Tally<'_> {
         let is_in_column = seeds == 1
             && worst.topic.is_none()
             && worst.cluster.is_none()
-            && worst.figure.is_some_and(|figure| columns.contains(&figure));
+            && worst.metric.is_some_and(|metric| columns.contains(&metric));
         let is_implied = worst.check == Check::Met && worst.compare == Comparison::Eq;
         let claim = if is_implied || (is_in_column && worst.compare == Comparison::Eq) {
             format!("{name} = {limit}")
@@ -341,7 +341,7 @@ impl Tally<'_> {
         };
 
         let semicolon = language.plain("semicolon");
-        let is_whole_loss = worst.figure == Some(Figure::Lost) && worst.topic.is_none();
+        let is_whole_loss = worst.metric == Some(Metric::Lost) && worst.topic.is_none();
         Row {
             mark,
             tone,
@@ -359,7 +359,7 @@ impl Tally<'_> {
 
 /// Whether more of what an expectation is about would be worse.
 pub(super) fn is_about_harm(expectation: &ExpectationReport) -> bool {
-    expectation.figure.is_none_or(Figure::is_cost)
+    expectation.metric.is_none_or(Metric::is_cost)
 }
 
 /// Whether it counts harmed records, and the run has some.
@@ -394,60 +394,60 @@ pub(crate) fn limit_of(expectation: &ExpectationReport, language: Language) -> S
     if compare == Comparison::Eq { value } else { format!("{compare} {value}") }
 }
 
-/// The figures of the table of variants: those that fail or that demonstrate harm, and then the
+/// The metrics of the table of variants: those that fail or that demonstrate harm, and then the
 /// usual ones in which the variants differ.
-fn columns(variants: &[&[JudgedRun]]) -> Vec<Figure> {
+fn columns(variants: &[&[JudgedRun]]) -> Vec<Metric> {
     let runs = || variants.iter().copied().flatten();
     let expectations = || runs().flat_map(|run| &run.conclusion.expectations);
 
-    let mut figures = IndexSet::new();
+    let mut metrics = IndexSet::new();
     let failed = expectations().filter(|it| it.has_failed());
     for expectation in failed.chain(expectations().filter(|it| it.is_positive && is_about_harm(it)))
     {
         if expectation.topic.is_none() && expectation.cluster.is_none() {
-            figures.extend(expectation.figure);
+            metrics.extend(expectation.metric);
         }
     }
 
-    let harms = variants.iter().flat_map(|runs| harms_of(runs)).filter_map(Harm::figure);
+    let harms = variants.iter().flat_map(|runs| harms_of(runs)).filter_map(Harm::metric);
     let is_asked = expectations().next().is_some();
-    let usual = harms.chain(expectations().filter_map(|it| it.figure)).chain([Figure::Latency]);
-    figures.extend(usual.filter(|figure| differs(variants, *figure)));
-    if figures.is_empty() && !is_asked {
-        figures.extend([Figure::Lost, Figure::Latency]);
+    let usual = harms.chain(expectations().filter_map(|it| it.metric)).chain([Metric::Latency]);
+    metrics.extend(usual.filter(|metric| differs(variants, *metric)));
+    if metrics.is_empty() && !is_asked {
+        metrics.extend([Metric::Lost, Metric::Latency]);
     }
 
-    let is_of_records = |figure| RECORD_HARMS.iter().any(|harm| harm.figure() == Some(figure));
-    let kept = figures.into_iter().enumerate();
-    kept.filter(|(nth, figure)| *nth < COLUMNS_MAX || is_of_records(*figure))
+    let is_of_records = |metric| RECORD_HARMS.iter().any(|harm| harm.metric() == Some(metric));
+    let kept = metrics.into_iter().enumerate();
+    kept.filter(|(nth, metric)| *nth < COLUMNS_MAX || is_of_records(*metric))
         .map(|it| it.1)
         .collect()
 }
 
 /// `lost of 500`, if every run has sent the same number of records.
-fn title_of(figure: Figure, all: &[JudgedRun], language: Language) -> String {
-    let name = figure.name().to_owned();
-    if figure == Figure::Lost && all.iter().map(|run| run.figures.counts.sent).all_equal() {
+fn title_of(metric: Metric, all: &[JudgedRun], language: Language) -> String {
+    let name = metric.name().to_owned();
+    if metric == Metric::Lost && all.iter().map(|run| run.metrics.counts.sent).all_equal() {
         return with_records_sent(name, &all[0], language);
     }
     name
 }
 
 /// Times differ only if one is more than twice as long as another, because none are ever equal.
-fn differs(variants: &[&[JudgedRun]], figure: Figure) -> bool {
-    let values = variants.iter().filter_map(|runs| worst_value(runs, figure));
+fn differs(variants: &[&[JudgedRun]], metric: Metric) -> bool {
+    let values = variants.iter().filter_map(|runs| worst_value(runs, metric));
     let (Some(least), Some(most)) = (values.clone().min(), values.max()) else { return false };
-    most > if figure.is_time() { least * 2 } else { least }
+    most > if metric.is_time() { least * 2 } else { least }
 }
 
-fn worst_value(runs: &[JudgedRun], figure: Figure) -> Option<u64> {
-    let values = runs.iter().filter_map(|run| run.figures.get(figure));
-    if figure.is_cost() { values.max() } else { values.min() }
+fn worst_value(runs: &[JudgedRun], metric: Metric) -> Option<u64> {
+    let values = runs.iter().filter_map(|run| run.metrics.get(metric));
+    if metric.is_cost() { values.max() } else { values.min() }
 }
 
-fn cell(runs: &[JudgedRun], figure: Figure, language: Language) -> String {
-    match worst_value(runs, figure) {
-        Some(value) => in_unit(figure.is_time(), value, language),
+fn cell(runs: &[JudgedRun], metric: Metric, language: Language) -> String {
+    match worst_value(runs, metric) {
+        Some(value) => in_unit(metric.is_time(), value, language),
         None => language.plain("not-measured"),
     }
 }

@@ -1,4 +1,4 @@
-//! Charts with a row for each variant and a panel for each figure, and a plain curve.
+//! Charts with a row for each variant and a panel for each metric, and a plain curve.
 
 use std::collections::BTreeSet;
 

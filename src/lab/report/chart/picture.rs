@@ -73,7 +73,7 @@ impl Picture {
 
     /// The chart as an element of a page. `page.css` shows the caption only on a narrow screen.
     pub fn html(&self, language: Language) -> String {
-        self.figure(&self.inline(), language)
+        self.metric(&self.inline(), language)
     }
 
     /// The bare SVG element, for a page.
@@ -89,10 +89,10 @@ impl Picture {
         let image = format!(
             "<img src=\"{name}.svg\" alt=\"{title}\" width=\"{width}\" height=\"{height}\">"
         );
-        self.figure(&image, language)
+        self.metric(&image, language)
     }
 
-    fn figure(&self, image: &str, language: Language) -> String {
+    fn metric(&self, image: &str, language: Language) -> String {
         let caption = format!(
             "<span>{}</span> <small>{}</small>",
             self.escaped_title(),

@@ -16,17 +16,17 @@ const LEGEND: [(RGBColor, &str); 4] =
 struct Harm {
     /// Its name in the table of words.
     name: &'static str,
-    figure: fn(&Sample) -> u64,
+    metric: fn(&Sample) -> u64,
 }
 
 /// The worst kind comes first.
 const HARMS: [Harm; 6] = [
-    Harm { name: "unreadable", figure: |run| run.unreadable },
-    Harm { name: "skipped", figure: |run| run.skipped },
-    Harm { name: "duplicated", figure: |run| run.duplicated },
-    Harm { name: "failed", figure: |run| run.failed },
-    Harm { name: "reprocessed", figure: |run| run.reprocessed },
-    Harm { name: "deleted", figure: |run| run.deleted },
+    Harm { name: "unreadable", metric: |run| run.unreadable },
+    Harm { name: "skipped", metric: |run| run.skipped },
+    Harm { name: "duplicated", metric: |run| run.duplicated },
+    Harm { name: "failed", metric: |run| run.failed },
+    Harm { name: "reprocessed", metric: |run| run.reprocessed },
+    Harm { name: "deleted", metric: |run| run.deleted },
 ];
 
 /// The runs of one row. Those that did not finish say nothing about records, so they are only
@@ -138,8 +138,8 @@ impl Variant<'_> {
         self.most(Sample::all_lost) > 0
     }
 
-    fn most(&self, figure: fn(&Sample) -> u64) -> u64 {
-        self.runs.iter().map(|run| figure(run)).max().unwrap_or(0)
+    fn most(&self, metric: fn(&Sample) -> u64) -> u64 {
+        self.runs.iter().map(|run| metric(run)).max().unwrap_or(0)
     }
 
     /// The parts of its label: `acks=1`, `min.insync.replicas=2`.
@@ -147,21 +147,21 @@ impl Variant<'_> {
         self.label.split(", ")
     }
 
-    /// The bar of one figure. If it `has_room`, its text also gives the confidence interval.
+    /// The bar of one metric. If it `has_room`, its text also gives the confidence interval.
     fn records(
         &self,
-        figure: fn(&Sample) -> u64,
+        metric: fn(&Sample) -> u64,
         color: RGBColor,
         sample: &str,
         has_room: bool,
         language: Language,
     ) -> Bar {
-        let values: Vec<u64> = self.runs.iter().map(|run| figure(run)).collect();
+        let values: Vec<u64> = self.runs.iter().map(|run| metric(run)).collect();
         let share = Share::of(
             values.iter().filter(|value| **value > 0).count() as u64,
             values.len() as u64,
         );
-        let most = self.most(figure);
+        let most = self.most(metric);
 
         let text = match values[..] {
             [] => language.label("chart", "unfinished"),
@@ -209,7 +209,7 @@ impl Variant<'_> {
 
 /// The two worst kinds of other harm that happened. More panels would be too narrow.
 fn harms(variants: &[Variant<'_>]) -> Vec<Harm> {
-    let happened = |harm: &Harm| variants.iter().any(|variant| variant.most(harm.figure) > 0);
+    let happened = |harm: &Harm| variants.iter().any(|variant| variant.most(harm.metric) > 0);
     HARMS.into_iter().filter(happened).take(2).collect()
 }
 
@@ -241,7 +241,7 @@ fn bars(
     })];
     for harm in harms {
         panels.push(panel(harm.name, false, &|variant| {
-            variant.records(harm.figure, PURPLE, sample, has_room, language)
+            variant.records(harm.metric, PURPLE, sample, has_room, language)
         }));
     }
     panels.push(panel("pauses", true, &|variant| variant.pauses(language)));
@@ -312,7 +312,7 @@ fn common(these: &[&Variant<'_>], others: &[&Variant<'_>], language: Language) -
     }
 }
 
-/// The largest value of a figure in all runs.
+/// The largest value of a metric in all runs.
 struct Largest {
     value: u64,
     /// Some run has a value that is printed differently.
@@ -321,20 +321,20 @@ struct Largest {
 
 fn largest(
     all: &[Variant<'_>],
-    figure: impl Fn(&Sample) -> Option<u64>,
+    metric: impl Fn(&Sample) -> Option<u64>,
     text: impl Fn(u64) -> String,
 ) -> Option<Largest> {
-    let values = || all.iter().flat_map(|variant| &variant.runs).filter_map(|run| figure(run));
+    let values = || all.iter().flat_map(|variant| &variant.runs).filter_map(|run| metric(run));
     let most = values().max().filter(|most| *most > 0)?;
     Some(Largest { value: most, varies: values().any(|value| text(value) != text(most)) })
 }
 
 fn harm_sentence(all: &[Variant<'_>], harms: &[Harm], language: Language) -> Option<String> {
-    let Harm { name, figure } = harms.first()?;
-    let Largest { value, varies } = largest(all, |run| Some(figure(run)), number)?;
+    let Harm { name, metric } = harms.first()?;
+    let Largest { value, varies } = largest(all, |run| Some(metric(run)), number)?;
 
     let (harmed, spared): (Vec<&Variant<'_>>, Vec<_>) =
-        all.iter().partition(|variant| variant.most(*figure) > 0);
+        all.iter().partition(|variant| variant.most(*metric) > 0);
     let only = if spared.is_empty() { None } else { common(&harmed, &spared, language) };
     let fields = json!({ "harm": name, "amount": value, "varies": varies, "settings": only });
     Some(language.say("chart-harm", fields))

@@ -7,7 +7,7 @@ use plotters::style::text_anchor::HPos;
 
 use super::picture::{Shape, Text};
 use super::*;
-use crate::{Figure, JudgedRun, Sample};
+use crate::{JudgedRun, Metric, Sample};
 
 impl Text {
     /// The left and the right end.
@@ -89,7 +89,7 @@ fn the_title_states_the_result() {
 }
 
 #[test]
-fn long_labels_and_large_figures_stay_legible() {
+fn long_labels_and_large_metrics_stay_legible() {
     let label = |number: u64| {
         format!("{}number={number}", "unclean.leader.election.enable=false, ".repeat(6))
     };
@@ -157,7 +157,7 @@ expect."*" = { write-outage = "< 1s" }
 
         let markers = &[Marker { at: Duration::from_secs(2), is_harm: false }; 12];
         let series = run.series.as_ref().unwrap();
-        let incident = Incident { run, series, asked: Some(Figure::WriteOutage), markers };
+        let incident = Incident { run, series, asked: Some(Metric::WriteOutage), markers };
         for layout in [Layout::Wide, Layout::Phone, Layout::File] {
             for language in Language::ALL {
                 legible(&incident.draw(layout, language));
@@ -165,7 +165,7 @@ expect."*" = { write-outage = "< 1s" }
         }
 
         let svg = incident.draw(Layout::Wide, Language::English).svg();
-        let lost = format!("{} records", run.figures.shown(Figure::Lost));
+        let lost = format!("{} records", run.metrics.shown(Metric::Lost));
         for part in [lane, "zone c", "expected &lt; 1 s", "UnderReplicatedPartitions", &lost] {
             assert!(svg.contains(part), "{part}: {svg}");
         }

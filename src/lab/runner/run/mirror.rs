@@ -401,7 +401,7 @@ impl<'a> Remote<'a> {
     }
 
     /// Lets the mirror and the target come to rest, and reads the target. Without that read there
-    /// are no figures.
+    /// are no metrics.
     pub async fn finish(&self) -> Result<(), String> {
         let Remote { source, target, .. } = self;
         if !self.has_failed_over {

@@ -34,7 +34,7 @@ pub use faultline_world::sim::{Executor, FrameWindow};
 pub use self::mirror::Mirroring;
 pub use self::options::{Programs, RunOptions, StartServers};
 pub use self::state::records_of;
-use self::supervisor::{RunFigures, Supervisor};
+use self::supervisor::{RunMetrics, Supervisor};
 pub use self::thread::thread_cpu_time;
 pub use self::workload::scheduled_length;
 use crate::cluster::Cluster;
@@ -81,7 +81,7 @@ fn simulate(
     seed: u64,
     options: RunOptions,
     mut recorder: Recorder,
-) -> (End, RunFigures) {
+) -> (End, RunMetrics) {
     let executor = options.executor_for(&variant);
     executor.block_on(seed, sim_config(&variant), |sim| {
         if let Some(partition) = options.watched_log {
@@ -100,7 +100,7 @@ fn simulate(
                 }
                 Err(error) => {
                     let end = End::Unfinished(format!("the cluster to start: {error}"));
-                    (end, RunFigures::default())
+                    (end, RunMetrics::default())
                 }
             }
         }

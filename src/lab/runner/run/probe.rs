@@ -12,7 +12,7 @@ use crate::probe::{Plan, Probe, Task};
 
 impl Supervisor {
     /// Lets a new client with default settings try all that is promised, in a benign world. The run
-    /// is over by then, so this changes no figure and no event.
+    /// is over by then, so this changes no metric and no event.
     pub async fn probe(&self) {
         let partitions = self.partitions();
         let plan = Plan::of(&self.variant, &self.recorder.state().cluster, &partitions);

@@ -9,7 +9,7 @@ use faultline_protocol::observe::{Observation, Observer};
 use faultline_scenario::{Role, Variant, Workload};
 use faultline_timeline::Timeline;
 use faultline_timeline::retention::{EVENTS_MAX, Retention};
-use faultline_trace::outcome::{Contents, GroupFigures, LogFiles};
+use faultline_trace::outcome::{Contents, GroupMetrics, LogFiles};
 use faultline_world::sim::{Frames, SimDisk, Simulation};
 
 use super::RunOptions;
@@ -81,7 +81,7 @@ fn log_files(disk: &SimDisk, partition: TopicPartition) -> LogFiles {
 }
 
 pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> RunOutcome {
-    let Finished { end, figures, mut state, wall_ms, cpu, asked, marks } = finished;
+    let Finished { end, metrics, mut state, wall_ms, cpu, asked, marks } = finished;
 
     state.update_timeline();
     if !state.written.topics.is_empty() {
@@ -92,8 +92,8 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
         state.trace = events.into();
     }
 
-    let groups = group_figures(variant, &state);
-    let holds = state.holds.of_run(&state.faults, figures.started_at, figures.ended_at);
+    let groups = group_metrics(variant, &state);
+    let holds = state.holds.of_run(&state.faults, metrics.started_at, metrics.ended_at);
     let violations = std::mem::take(&mut state.cluster.violations);
 
     RunOutcome {
@@ -118,27 +118,27 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
         disk_use: state.disk_use,
         violations,
         state: Arc::new(state.cluster),
-        digest: figures.digest,
-        started_at: figures.started_at,
-        ended_at: figures.ended_at,
+        digest: metrics.digest,
+        started_at: metrics.started_at,
+        ended_at: metrics.ended_at,
         wall_ms,
         cpu,
         asked,
         marks,
-        messages: figures.messages,
+        messages: metrics.messages,
     }
 }
 
 /// The totals of all groups, or `None` if there are no groups.
-fn group_figures(variant: &Variant, state: &RunState) -> Option<GroupFigures> {
+fn group_metrics(variant: &Variant, state: &RunState) -> Option<GroupMetrics> {
     let has_share_members = variant.share_members().next().is_some();
-    let of_judge = match state.cluster.groups.figures(state.timeline.now()) {
-        Some(figures) => figures,
+    let of_judge = match state.cluster.groups.metrics(state.timeline.now()) {
+        Some(metrics) => metrics,
         None if has_share_members => {
-            GroupFigures { are_all_shared: true, ..GroupFigures::default() }
+            GroupMetrics { are_all_shared: true, ..GroupMetrics::default() }
         }
         None => return None,
     };
 
-    Some(state.timeline.complete_figures(of_judge))
+    Some(state.timeline.complete_metrics(of_judge))
 }

@@ -26,9 +26,9 @@ pub(super) const PHASE_MAX: Duration = Duration::from_secs(300);
 /// `delivery.timeout.ms`, so only a hang reaches this limit.
 pub(super) const OVERTIME_MAX: Duration = Duration::from_secs(3600);
 
-/// The figures of a run that only the supervisor knows.
+/// The metrics of a run that only the supervisor knows.
 #[derive(Default)]
-pub(super) struct RunFigures {
+pub(super) struct RunMetrics {
     pub digest: u64,
     pub started_at: Time,
     pub ended_at: Time,
@@ -56,7 +56,7 @@ impl Supervisor {
         mut self,
         duration: Option<Duration>,
         frames: Option<FrameWindow>,
-    ) -> (End, RunFigures) {
+    ) -> (End, RunMetrics) {
         for workload in &mut self.variant.workloads {
             let mut rng = self.testbed.rng(&format!("times-{}", workload.name()));
             workload.draw_times(&mut rng);
@@ -65,8 +65,8 @@ impl Supervisor {
             self.testbed.capture(window);
         }
 
-        let mut figures = RunFigures::default();
-        let end = match self.phases(duration, &mut figures).await {
+        let mut metrics = RunMetrics::default();
+        let end = match self.phases(duration, &mut metrics).await {
             Ok(()) => End::Complete,
             Err(waiting_for) => {
                 self.recorder.state().timeline.give_up_at(self.testbed.now());
@@ -74,9 +74,9 @@ impl Supervisor {
             }
         };
 
-        figures.ended_at = self.testbed.now();
-        figures.messages = self.testbed.frames();
-        figures.digest = self.testbed.digest();
+        metrics.ended_at = self.testbed.now();
+        metrics.messages = self.testbed.frames();
+        metrics.digest = self.testbed.digest();
         self.recorder.state().holds.ended.extend(self.testbed.holds());
         self.recorder.state().frames = self.testbed.take_captured();
 
@@ -84,14 +84,14 @@ impl Supervisor {
         if end == End::Complete && self.testbed.real.is_none() {
             self.probe().await;
         }
-        (end, figures)
+        (end, metrics)
     }
 
     /// All phases before the probe.
     pub async fn phases(
         &self,
         duration: Option<Duration>,
-        figures: &mut RunFigures,
+        metrics: &mut RunMetrics,
     ) -> Result<(), String> {
         let calm_steps = self.begin_calm_run(duration);
         self.boot(&self.variant.topics).await?;
@@ -100,7 +100,7 @@ impl Supervisor {
         let mut remote = Remote::start(self).await?;
         self.warm_up().await?;
 
-        figures.started_at = self.testbed.now();
+        metrics.started_at = self.testbed.now();
         self.enter(Phase::Workload);
         self.start_workloads()?;
         if let Some(steps) = &calm_steps {
@@ -133,7 +133,7 @@ impl Supervisor {
 
         self.enter(Phase::Done);
         if let Some(steps) = &calm_steps {
-            self.check_promises(steps, figures.started_at);
+            self.check_promises(steps, metrics.started_at);
         }
         Ok(())
     }

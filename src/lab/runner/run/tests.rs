@@ -28,8 +28,8 @@ fn failed_task(topic: Option<&'static str>) -> Option<&'static str> {
         Simulation::block_on(1, sim_config(&variant), |sim| async move {
             let cluster = Cluster::start(&sim, recorder.clone(), &variant);
             let supervisor = Supervisor::new(cluster, variant, Programs::default());
-            let mut figures = RunFigures::default();
-            supervisor.phases(None, &mut figures).await.unwrap();
+            let mut metrics = RunMetrics::default();
+            supervisor.phases(None, &mut metrics).await.unwrap();
 
             if let Some(topic) = topic {
                 let partition = TopicPartition::new(topic, 0);
@@ -37,7 +37,7 @@ fn failed_task(topic: Option<&'static str>) -> Option<&'static str> {
                 sim.pause(&faultline_trace::machine_of(leader));
             }
             supervisor.probe().await;
-            (End::Complete, figures)
+            (End::Complete, metrics)
         })
     });
 

@@ -8,7 +8,7 @@ use faultline_protocol::defect::{self, Asked};
 use faultline_protocol::mark::{self, Marks};
 use faultline_trace::outcome::End;
 
-use super::supervisor::RunFigures;
+use super::supervisor::RunMetrics;
 use crate::recorder::{Recorder, RunState};
 
 thread_local! {
@@ -18,7 +18,7 @@ thread_local! {
 /// What the thread of a run leaves behind.
 pub(super) struct Finished {
     pub end: End,
-    pub figures: RunFigures,
+    pub metrics: RunMetrics,
     pub state: RunState,
     pub wall_ms: u64,
     pub cpu: Option<Duration>,
@@ -37,18 +37,18 @@ pub fn thread_cpu_time() -> Option<Duration> {
 pub(super) fn record(
     seed: u64,
     state: RunState,
-    simulate: impl FnOnce(Recorder) -> (End, RunFigures) + Send + 'static,
+    simulate: impl FnOnce(Recorder) -> (End, RunMetrics) + Send + 'static,
 ) -> Finished {
     let (finished, wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
         let simulate = AssertUnwindSafe(|| simulate(recorder.clone()));
         let (result, marks) = mark::collect(|| panic::catch_unwind(simulate));
-        let (end, figures) =
-            result.unwrap_or_else(|_| (End::Panicked(panic_text()), RunFigures::default()));
+        let (end, metrics) =
+            result.unwrap_or_else(|_| (End::Panicked(panic_text()), RunMetrics::default()));
 
         let state = std::mem::take(&mut *recorder.state());
         let cpu = thread_cpu_time();
-        Finished { end, figures, state, wall_ms: 0, cpu, asked: defect::asked(), marks }
+        Finished { end, metrics, state, wall_ms: 0, cpu, asked: defect::asked(), marks }
     });
     Finished { wall_ms, ..finished }
 }

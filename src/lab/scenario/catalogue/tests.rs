@@ -65,7 +65,7 @@ fn tables() -> Vec<(String, String)> {
         ("fault", keys(FAULT.keys.iter().filter(is_common))),
         ("keys of actions", keys(FAULT.keys.iter().filter(|key| !is_common(key)))),
         ("usual metrics", usual_metrics()),
-        ("figures", metrics(&[MetricKind::Count, MetricKind::Millis])),
+        ("metrics", metrics(&[MetricKind::Count, MetricKind::Millis])),
         ("anomalies", metrics(&[MetricKind::Anomaly])),
         ("violations", metrics(&[MetricKind::Violation])),
         ("defects", markdown(["Defect", "What it does"], defects)),
@@ -109,7 +109,7 @@ fn usual_metrics() -> String {
         assert!(METRICS.iter().any(|metric| metric.name == usual.name), "{}", usual.name);
         [code([usual.name]), usual.question.to_owned()]
     });
-    markdown(["Figure", "Question"], rows)
+    markdown(["Metric", "Question"], rows)
 }
 
 fn metrics(kinds: &[MetricKind]) -> String {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use faultline_fuzz::incidents::{Case, Cell, IncidentResult, Row, Table};
 use faultline_fuzz::load::PACE;
-use faultline_report::{Figure, Language, Look, Verdict, count, list, wrap};
+use faultline_report::{Language, Look, Metric, Verdict, count, list, wrap};
 use faultline_scenario::{Expectation, FaultKind, Tolerance, metric_info, render};
 use itertools::Itertools as _;
 use serde::Serialize;
@@ -304,7 +304,7 @@ impl FailureReport {
         };
 
         let what = if case.loses_records() {
-            Figure::Lost.name().to_owned()
+            Metric::Lost.name().to_owned()
         } else {
             case.failure.signature.rule.to_string()
         };
@@ -368,7 +368,7 @@ pub(super) fn exclusion(
     let is_endless =
         |kinds: &BTreeSet<FaultKind>| ENDLESS_WAITS.iter().any(|(kind, _)| kinds.contains(kind));
     let is_only_by_endless = |name: &&String| {
-        let is_wait = name.parse().is_ok_and(|it: Figure| it.is_time() || it == Figure::Failed);
+        let is_wait = name.parse().is_ok_and(|it: Metric| it.is_time() || it == Metric::Failed);
         let mut breaking = all.iter().filter(|(_, broken)| broken.contains_key(*name));
         is_wait && breaking.all(|(kinds, _)| is_endless(kinds))
     };

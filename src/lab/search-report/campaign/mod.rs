@@ -126,7 +126,7 @@ pub struct FailureReport {
     /// The name of the incident, unless a random schedule has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     incident: Option<&'static str>,
-    /// The same as a clause, and the figures that it has broken.
+    /// The same as a clause, and the metrics that it has broken.
     #[serde(skip)]
     when: Option<String>,
     #[serde(skip)]
@@ -469,7 +469,7 @@ impl Report {
     }
 
     pub fn json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("figures are finite") + "\n"
+        serde_json::to_string_pretty(self).expect("metrics are finite") + "\n"
     }
 
     fn verdict(&self) -> String {
@@ -644,7 +644,7 @@ impl Report {
         format!("\n{}", modes::text(modes, self.seeds_run, look))
     }
 
-    /// Every figure of the campaign.
+    /// Every metric of the campaign.
     pub fn text(&self) -> String {
         let failures: String = self.failures.iter().map(FailureReport::text).collect();
         // A single process may have stopped early, so only a merged campaign gets an outlook.

@@ -156,7 +156,7 @@ expectations-cell =
     .unchecked = unchecked
     .failed = failed
 table-legend = Records: lost = acknowledged or sent with acks=0, and destroyed although nobody deleted them; skipped = by a consumer group; duplicated = in the log twice; failed = rejected or unconfirmed. Times: write-outage = waits above 1 s, worst partition; stall = of a group with records waiting; latency = p99 of sends. n/a = not measured in this run.
-mirror-legend = lost, missing = written, and not on the target; skipped, reprocessed = by a group that failed over; RPO = age of the oldest such record; RTO = from the source's end of service until groups could read. All other figures, the charts and the player show only the source.
+mirror-legend = lost, missing = written, and not on the target; skipped, reprocessed = by a group that failed over; RPO = age of the oldest such record; RTO = from the source's end of service until groups could read. All other metrics, the charts and the player show only the source.
 not-measured = n/a
 row-of-run = this run
 row-of-topics = all topics
@@ -165,7 +165,7 @@ row-of-failures = the run failed
 share-of-runs = {$hits} of {$runs} runs
 share-interval = {$low} to {$high} %
 remark-source = on the source: {$harm}
-remark-figure = {$value} {$name}
+remark-metric = {$value} {$name}
 remark-rebalances = {$time} in rebalances
 remark-lag = committed lag up to {$lag}
 remark-markers = all is processed, and the last lag is only markers of transactions

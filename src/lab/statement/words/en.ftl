@@ -480,7 +480,7 @@ tried-changes = Tried
 advice = Advice
 small-copy = Copy
 advice-command = See `{$command}`.
-figure-name = {$name}
+metric-name = {$name}
 change-heading = change
 worst-heading = worst {$name}
 seeds-heading = {$goal ->
@@ -600,7 +600,7 @@ closest-seed = {$has_failed ->
    *[false] At worst, {row-value}.
     }
 allowed-modes = These settings still allow: {$modes}.
-figure-is = The figure {$figure} is {$value}{$variant ->
+metric-is = The metric {$metric} is {$value}{$variant ->
     [null] {""}
    *[other] {" "}with {$variant}
     }.

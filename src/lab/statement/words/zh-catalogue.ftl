@@ -1,7 +1,7 @@
 # The Chinese words of the things whose English words stand beside their definitions in the code.
 # Each entry has the name of its thing. `tests/lab/chinese.rs` checks that none is missing.
 
-## Figures, from `report/columns.rs`
+## Metrics, from `report/columns.rs`
 
 column-titles =
     .sent = 已发送

@@ -451,7 +451,7 @@ tried-changes = 已尝试
 advice = 建议
 small-copy = 缩小
 advice-command = 见 `{$command}`。
-figure-name = 指标 {$name}
+metric-name = 指标 {$name}
 change-heading = 改动
 worst-heading = 最差 {$name}
 seeds-heading = {$goal ->
@@ -466,9 +466,9 @@ passing-trials = {$passed} / {$seeds}{$fails_at_full_size ->
     }
 trial-row = {$change}：最差时 {row-value}；{$heading}：{$passing}。
 not-enough = 这还不够：{row-failure}。
-not-enough-unchecked = 这还不够：{figure-name} {row-unchecked}。
+not-enough-unchecked = 这还不够：{metric-name} {row-unchecked}。
 price = 代价：{$costs}。
-cost = {figure-name} 从 {$before} 升到 {$after}
+cost = {metric-name} 从 {$before} 升到 {$after}
 cost-in-latency = 无故障时延迟中位数增加 {DURATION($amount)}
 only-short-faults = 如果故障持续三倍的时间，这个改动就不够了。
 edited-file = 这个改动无法用 `--set` 表达。`faultline run` 会把改好的文件存入报告目录，名为 `{$name}`。
@@ -501,10 +501,10 @@ lag-of-markers = 所有消息都已处理。每个事务以一个标记结束，
     按最后一条消息提交的 offset 会停在标记之前。告警阈值应容许这部分积压。
 too-rare-to-test = {$seeds} 个种子中只有 {$recurs} 个出现这种情况，不足以验证原因或对策。
 needs = 条件
-figure-is = {$variant ->
+metric-is = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
-    }指标 {$figure} 为 {$value}。
+    }指标 {$metric} 为 {$value}。
 next = 下一步
 risk = 风险
 note-label = 注意：
@@ -521,7 +521,7 @@ status =
 seeds-from = 从 {$seed} 起的 {$seeds} 个种子
 heading-expected = 预期
 part-of-all = {$part} / {$all}
-row-value = {figure-name} 为 {$value}
+row-value = {metric-name} 为 {$value}
 row-expected = 预期 {$limit}
 row-failure = {row-value}，{row-expected}
 row-unchecked = 未能检查，因为{$reason}
@@ -551,7 +551,7 @@ needs-marked = {$amount ->
     [1] 这个故障（!）是必要条件。
    *[other] 这 {$amount} 个故障（!）缺一不可。
     }
-other-harm = {figure-name} {$seeds ->
+other-harm = {metric-name} {$seeds ->
     [1] {""}
    *[other] 最多{" "}
     }{$value}

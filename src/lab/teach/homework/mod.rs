@@ -270,7 +270,7 @@ fn check_markable(scenario: &Scenario) -> Result<(), String> {
 }
 
 fn check_run(scenario: &Scenario, variant: usize, seed: u64) -> Result<(), Text> {
-    let report = JudgedRun::with_figures(
+    let report = JudgedRun::with_metrics(
         scenario,
         variant,
         &run_one(scenario, variant, seed, RunOptions::default()),

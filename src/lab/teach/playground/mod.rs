@@ -181,7 +181,7 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>, is_about_order: bool) 
         runs.push(Run {
             headline: player::headline(&report),
             is_harmless: is_harmless(&report)
-                && report.figures.total(Harm::WriteOutage).amount == 0,
+                && report.metrics.total(Harm::WriteOutage).amount == 0,
             is_bug: report.conclusion.unexpected_defect().is_some(),
             attempt: Attempt::of(scenario, &report),
             account: report.stories.first().map(player::told),

@@ -8,7 +8,7 @@
 //! left when the last member stopped.
 //!
 //! A deleted record is also skipped if a member still owns its partition, or still runs after the
-//! deletion of its topic. Otherwise the figure would depend on whether the run lasts until the next
+//! deletion of its topic. Otherwise the metric would depend on whether the run lasts until the next
 //! commit.
 //!
 //! A share group has no position and no commit. The start offset that it has at the end takes the
@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use faultline_protocol::topic_of;
 use faultline_scenario::Variant;
-use faultline_trace::outcome::GroupFigures;
+use faultline_trace::outcome::GroupMetrics;
 use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
@@ -40,16 +40,16 @@ use crate::deliveries::Delivery;
 use crate::order::Overtaken;
 use crate::records::{Identity, Record};
 use crate::writes::OUTAGE_BEYOND;
-use crate::{Figure, Moment, Timeline};
+use crate::{Metric, Moment, Timeline};
 
 /// A record is late if it waited longer than this for a group that had started. A rebalance or a
 /// failover takes less.
 pub const LATE: Duration = Duration::from_secs(20);
 
 /// The longest stall or commit outage that is no harm: [`LATE`], unless the scenario's expectations
-/// name a shorter one for that `figure`. A pause of up to [`OUTAGE_BEYOND`] never is.
-pub fn tolerated_wait(variant: &Variant, figure: Figure) -> Duration {
-    let named = variant.expect.iter().filter(|it| it.metric == figure.name());
+/// name a shorter one for that `metric`. A pause of up to [`OUTAGE_BEYOND`] never is.
+pub fn tolerated_wait(variant: &Variant, metric: Metric) -> Duration {
+    let named = variant.expect.iter().filter(|it| it.metric == metric.name());
     let least = named.map(|it| Duration::from_millis(it.value)).min();
     least.map_or(LATE, |least| least.clamp(OUTAGE_BEYOND, LATE))
 }
@@ -470,9 +470,9 @@ impl Timeline {
         all
     }
 
-    /// Adds the figures of commits to those of rebalances and owners.
-    pub fn complete_figures(&self, others: GroupFigures) -> GroupFigures {
-        GroupFigures {
+    /// Adds the metrics of commits to those of rebalances and owners.
+    pub fn complete_metrics(&self, others: GroupMetrics) -> GroupMetrics {
+        GroupMetrics {
             committed_lag: self.commits.highest.map(|highest| highest.lag),
             final_lag: self.commits.final_lag(),
             failed_commits: self.commits.failed,

@@ -15,7 +15,7 @@ use super::{Ownership, tolerated_wait};
 use crate::deliveries::Delivery;
 use crate::position::Position;
 use crate::records::Record;
-use crate::{Figure, Moment};
+use crate::{Metric, Moment};
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -129,7 +129,7 @@ impl Groups {
             let index = match groups.iter().position(|group| *group.name == *membership.group) {
                 Some(index) => index,
                 None => {
-                    let tolerated = tolerated_wait(variant, Figure::Stall);
+                    let tolerated = tolerated_wait(variant, Metric::Stall);
                     groups.push(Group::new(Name::of(&membership.group), tolerated));
                     groups.len() - 1
                 }

@@ -12,7 +12,7 @@ use faultline_world::Time;
 
 use super::Change;
 use super::builder::SceneBuilder;
-use crate::Figure;
+use crate::Metric;
 
 /// The most records that are shown of those that producers send after a failover.
 const REDIRECTED_MAX: usize = 8;
@@ -199,7 +199,7 @@ impl SceneBuilder<'_> {
     fn record_result_of_failover(&mut self, at: Time, copied: &BTreeSet<u64>) {
         let Some(result) = self.run.timeline.failover() else { return };
         let lacking =
-            result.cases.iter().filter(|it| matches!(it.harm, Figure::Lost | Figure::Failed));
+            result.cases.iter().filter(|it| matches!(it.harm, Metric::Lost | Metric::Failed));
         let lacking = BTreeSet::from_iter(lacking.map(|it| it.value));
         let on_target = self.run.timeline.records_on(Side::Target).filter(|it| it.is_read_back);
         let held = BTreeSet::from_iter(on_target.filter_map(|it| it.value));

@@ -205,20 +205,20 @@ fn expectations(args: &TestArgs, baseline: &Baseline, incident: &Incident) -> St
     }
 
     for output in &baseline.outputs {
-        let mut figures = "lost = 0".to_owned();
+        let mut metrics = "lost = 0".to_owned();
         if args.exactly_once || args.check.is_none() {
-            figures += ", duplicated = 0";
+            metrics += ", duplicated = 0";
         }
         if let Some((distinct @ 1.., redundant)) = output.expected {
-            figures += &format!(", distinct = '>= {distinct}'");
+            metrics += &format!(", distinct = '>= {distinct}'");
             if redundant > 0 {
-                figures += &format!(", read = '>= {}'", distinct + redundant);
+                metrics += &format!(", read = '>= {}'", distinct + redundant);
             }
             if args.exactly_once {
-                figures += &format!(", redundant = '<= {redundant}'");
+                metrics += &format!(", redundant = '<= {redundant}'");
             }
         }
-        text += &format!("'topic={}' = {{ {figures} }}\n", output.topic);
+        text += &format!("'topic={}' = {{ {metrics} }}\n", output.topic);
     }
     text
 }

@@ -27,7 +27,7 @@ use faultline_cli::tools::test::TestArgs;
 use faultline_cli::{Exit, inform};
 use faultline_experiment::investigate_programs;
 use faultline_report::folder::OutputFolder;
-use faultline_report::{Figure, JudgedRun, Verdict, View, count};
+use faultline_report::{JudgedRun, Metric, Verdict, View, count};
 use faultline_scenario::name_of_command;
 use itertools::Itertools as _;
 
@@ -140,16 +140,16 @@ struct Rank {
 
 impl Rank {
     fn of(report: &JudgedRun) -> Rank {
-        let missed = report.figures.counts.lost_or_unreadable
+        let missed = report.metrics.counts.lost_or_unreadable
             + report.conclusion.missing_outputs()
-            + report.figures.shown(Figure::Skipped)
-            + report.figures.counts.unprocessed;
-        let repeated = report.figures.shown_in(View::SOURCE, Figure::Duplicated)
+            + report.metrics.shown(Metric::Skipped)
+            + report.metrics.counts.unprocessed;
+        let repeated = report.metrics.shown_in(View::SOURCE, Metric::Duplicated)
             + report.conclusion.repeated_outputs();
 
         Rank {
             has_finished: report.conclusion.verdict == Verdict::Unexpected,
-            has_wrong_result: report.figures.shown(Figure::WrongResults) > 0,
+            has_wrong_result: report.metrics.shown(Metric::WrongResults) > 0,
             misses_records: missed > 0,
             has_known_mode: report.first_story().is_some_and(|story| story.mode.is_some()),
             repeats_records: repeated > 0,

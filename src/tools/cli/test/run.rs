@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use faultline_judge::RunOutcome;
-use faultline_report::{Figure, JudgedRun, Mode, Text, Verdict};
+use faultline_report::{JudgedRun, Metric, Mode, Text, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{SavedScenario, Scenario, is_private_topic};
 use faultline_trace::CommandEvent;
@@ -161,7 +161,7 @@ impl Baseline {
     /// Whether more time could end the failure. It cannot undo an end, a repetition or a loss in
     /// Kafka, and an endless source would only write more.
     fn may_be_late(&self, judged: &Judged) -> bool {
-        use Figure::{Distinct, Read, Skipped, Unprocessed, WrongResults};
+        use Metric::{Distinct, Read, Skipped, Unprocessed, WrongResults};
         if self.is_endless || matches!(judged.stop, Some(Stop::Ended { .. } | Stop::Spun { .. })) {
             return false;
         }
@@ -169,7 +169,7 @@ impl Baseline {
         let expectations = &judged.report.conclusion.expectations;
         let failed = Vec::from_iter(expectations.iter().filter(|expected| expected.has_failed()));
         let is_only_incomplete = failed.iter().all(|expected| {
-            matches!(expected.figure, Some(WrongResults | Distinct | Read | Skipped | Unprocessed))
+            matches!(expected.metric, Some(WrongResults | Distinct | Read | Skipped | Unprocessed))
         });
         is_only_incomplete && (judged.stop.is_some() || !failed.is_empty())
     }

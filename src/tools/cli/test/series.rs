@@ -4,7 +4,7 @@
 //! the table nor the failure at which the test stops.
 
 use anyhow::bail;
-use faultline_report::Figure;
+use faultline_report::Metric;
 use faultline_runner::pool::{cores, in_order};
 use faultline_scenario::Scenario;
 use itertools::Itertools as _;
@@ -136,7 +136,7 @@ impl<'a> Series<'a> {
     /// Derives an incident that crashes the program just after a commit that was ahead of its work.
     /// It is not needed if another run has already skipped records.
     fn crash_at_early_commit(&self, aim: &Aim) -> Option<Incident> {
-        if self.runs.iter().any(|run| run.report.figures.shown(Figure::Skipped) > 0) {
+        if self.runs.iter().any(|run| run.report.metrics.shown(Metric::Skipped) > 0) {
             return None;
         }
         let (run, at) = self.runs.iter().find_map(|run| Some((run, run.ahead?)))?;

@@ -5,7 +5,7 @@ use std::io;
 use faultline_cli::{RunFormat, inform, print};
 use faultline_judge::Damage;
 use faultline_judge::check::Anomaly;
-use faultline_report::{Figure, ResultReport, Verdict, count};
+use faultline_report::{Metric, ResultReport, Verdict, count};
 use itertools::Itertools as _;
 
 use super::conduct::{self, Stop};
@@ -102,11 +102,11 @@ pub(super) fn damage_of(run: &Run) -> String {
             continue;
         }
 
-        parts.push(match failed.figure {
-            Some(Figure::WrongResults) => continue,
-            Some(Figure::Distinct) => format!("{} missing{place}", count(failed.missing, "record")),
-            Some(Figure::Read) => format!("only {records}{place}"),
-            Some(Figure::Redundant) => format!("{records} repeated{place}"),
+        parts.push(match failed.metric {
+            Some(Metric::WrongResults) => continue,
+            Some(Metric::Distinct) => format!("{} missing{place}", count(failed.missing, "record")),
+            Some(Metric::Read) => format!("only {records}{place}"),
+            Some(Metric::Redundant) => format!("{records} repeated{place}"),
             _ => format!("{records} {}{place}", failed.name),
         });
     }

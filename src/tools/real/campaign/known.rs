@@ -123,5 +123,5 @@ fn finding_on_model(scenario: &Scenario, alarm: &Alarm) -> Option<String> {
 
 fn alarms_of_model(scenario: &Scenario) -> Vec<Alarm> {
     let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
-    Examined::of(scenario, &outcome, &JudgedRun::with_figures(scenario, 0, &outcome), []).alarms
+    Examined::of(scenario, &outcome, &JudgedRun::with_metrics(scenario, 0, &outcome), []).alarms
 }

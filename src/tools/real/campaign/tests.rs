@@ -96,7 +96,7 @@ fn a_healthy_cluster_counts_each_step_after_its_start_and_saves_nothing() {
 fn a_step_whose_request_was_rejected_is_no_episode() {
     let scenario = series(Profile::Replication, 1);
     let mut outcome = run_without_rejections(&scenario);
-    let report = JudgedRun::with_figures(&scenario, 0, &outcome);
+    let report = JudgedRun::with_metrics(&scenario, 0, &outcome);
     let all = Examined::of(&scenario, &outcome, &report, []).episodes;
 
     outcome.faults.last_mut().unwrap().refused = Some("ELECTION_NOT_NEEDED".to_owned());
@@ -108,7 +108,7 @@ fn a_step_whose_request_was_rejected_is_no_episode() {
 fn each_broken_rule_is_an_alarm_even_if_the_judge_cannot_see_its_cause() {
     let scenario = series(Profile::Replication, 1);
     let mut outcome = run_without_rejections(&scenario);
-    let mut report = JudgedRun::with_figures(&scenario, 0, &outcome);
+    let mut report = JudgedRun::with_metrics(&scenario, 0, &outcome);
 
     for &rule in Rule::ALL.iter().filter(|rule| rule.is_seen_on_kafka()) {
         outcome.violations = vec![Violation {
@@ -168,7 +168,7 @@ fn a_stuck_cluster_is_an_alarm_unless_faultline_has_failed() {
     outcome.end = End::Unfinished("a leader".to_owned());
     outcome.seen = None;
 
-    let report = JudgedRun::with_figures(&scenario, 0, &outcome);
+    let report = JudgedRun::with_metrics(&scenario, 0, &outcome);
     let mut examined = Examined::of(&scenario, &outcome, &report, []);
     assert_eq!(examined.episodes, 0);
     assert_eq!(examined.alarms[0].cause, "unfinished");

@@ -1,5 +1,5 @@
 //! A group with sane settings that no fault has touched must not stall. Under faults, a wait is
-//! only a figure.
+//! only a metric.
 
 use crate::rules::prelude::*;
 

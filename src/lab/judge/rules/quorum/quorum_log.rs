@@ -75,7 +75,7 @@ fn check_high_watermark(raft: &Raft, node: &Node, next: Standing) -> Option<Wron
         };
     }
 
-    // A record of an older epoch can still be replaced, even if a majority has it (figure 8 of the
+    // A record of an older epoch can still be replaced, even if a majority has it (metric 8 of the
     // Raft paper).
     let epoch = raft.epochs.get(&next.epoch)?;
     let (_, epoch_start) = epoch.follows?;

@@ -9,11 +9,11 @@
 //! - `commits`: the committed offsets, and where the next owner may begin.
 //! - `work`: the records that were polled, processed or skipped.
 //! - `pace`: whether a member has taken too long for its group.
-//! - `figures`: the totals for the report.
+//! - `metrics`: the totals for the report.
 
 mod commits;
-mod figures;
 mod membership;
+mod metrics;
 mod ownership;
 mod pace;
 mod work;
@@ -26,8 +26,8 @@ use faultline_trace::Handling;
 
 use self::commits::CommitBound;
 pub(crate) use self::commits::Rewind;
-use self::figures::Rebalancing;
 use self::membership::{Joined, Subscription};
+use self::metrics::Rebalancing;
 use self::ownership::{Owners, Suspicion};
 pub(crate) use self::pace::{Holdup, Pace};
 pub(crate) use self::work::Skipped;

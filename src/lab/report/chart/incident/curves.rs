@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{ACCENT, Dashboard, micros};
 use crate::chart::sheet::SMALL;
 use crate::chart::{duration_in, number};
-use crate::{Figure, median};
+use crate::{Metric, median};
 
 // These heights are in pixels.
 const TALL: i32 = 64;
@@ -25,7 +25,7 @@ struct Curve<'a> {
     name: String,
     /// The name of Kafka's metric, or what the curve is about.
     detail: &'a str,
-    figure: Option<Figure>,
+    metric: Option<Metric>,
     height: i32,
     /// Its value from each time on.
     steps: Vec<(Duration, u64)>,
@@ -36,7 +36,7 @@ struct Curve<'a> {
 
 impl Dashboard<'_> {
     fn curve(&mut self, curve: Curve<'_>) {
-        let Curve { name, detail, figure, height, steps, top, label } = curve;
+        let Curve { name, detail, metric, height, steps, top, label } = curve;
         let highest = steps.iter().copied().rev().max_by_key(|(_, value)| *value);
         let (peak_at, peak) = highest.unwrap_or_default();
         let top = top.unwrap_or(peak);
@@ -60,7 +60,7 @@ impl Dashboard<'_> {
         }
         corners.push((micros(self.end), before as f64));
 
-        let color = self.color_of(figure, ACCENT);
+        let color = self.color_of(metric, ACCENT);
         let plot = self.plot(place.clone(), top.max(1) as f64);
         plot.area(corners.clone(), color.mix(0.13));
         plot.line(corners, color, 2);
@@ -102,7 +102,7 @@ impl Dashboard<'_> {
         self.curve(Curve {
             name: self.say(name),
             detail: &self.say("messages-in"),
-            figure: Some(Figure::Throughput),
+            metric: Some(Metric::Throughput),
             height: TALL,
             steps: Self::steps(series.interval, counts.iter().copied().chain([0])),
             top: most.min(Some(load * LOAD_FACTOR_MAX)),
@@ -119,7 +119,7 @@ impl Dashboard<'_> {
         let label = duration_in(top.as_micros() as u64, self.language);
         self.scale(place.clone(), Some(&label));
 
-        let color = self.color_of(Some(Figure::Latency), ACCENT);
+        let color = self.color_of(Some(Metric::Latency), ACCENT);
         for (time, nth) in p99_latency.iter().zip(0..) {
             let Some(time) = time else { continue };
             let height = (time.div_duration_f64(*top) * f64::from(TALL)) as i32;
@@ -139,7 +139,7 @@ impl Dashboard<'_> {
             self.curve(Curve {
                 name: self.say(name),
                 detail,
-                figure: name.parse().ok(),
+                metric: name.parse().ok(),
                 height: LOW,
                 steps: steps.clone(),
                 top: None,
@@ -149,9 +149,9 @@ impl Dashboard<'_> {
     }
 
     /// A group that has committed no offset has only the records that wait for it.
-    pub(super) fn lag(&mut self, asked: Option<Figure>) {
+    pub(super) fn lag(&mut self, asked: Option<Metric>) {
         if self.series.committed_lag.is_empty() {
-            if asked != Some(Figure::Lag) {
+            if asked != Some(Metric::Lag) {
                 self.waiting_records();
             }
             return;
@@ -160,7 +160,7 @@ impl Dashboard<'_> {
         self.curve(Curve {
             name: self.say("committed-lag"),
             detail: "kafka-consumer-groups LAG",
-            figure: Some(Figure::CommittedLag),
+            metric: Some(Metric::CommittedLag),
             height: TALL,
             steps: self.series.committed_lag.clone(),
             top: None,
@@ -170,7 +170,7 @@ impl Dashboard<'_> {
 
     /// The lag in the partition that has had the most.
     pub(super) fn waiting_records(&mut self) {
-        let consumers = &self.run.figures.consumers;
+        let consumers = &self.run.metrics.consumers;
         let Some(worst) = consumers.partitions.first().filter(|it| it.lag > 0) else { return };
 
         let step = Duration::from_millis(consumers.step_ms);
@@ -178,7 +178,7 @@ impl Dashboard<'_> {
         self.curve(Curve {
             name: self.say("lag"),
             detail: &format!("{}, {}", worst.group, worst.partition),
-            figure: Some(Figure::Lag),
+            metric: Some(Metric::Lag),
             height: TALL,
             steps: Self::steps(step, lags),
             top: None,
@@ -188,7 +188,7 @@ impl Dashboard<'_> {
 
     /// The space in the log directory that was fullest. Only disks with a size have samples.
     pub(super) fn disk(&mut self) {
-        let DiskUse { size_bytes, step_ms, used_bytes } = &self.run.figures.disk_use;
+        let DiskUse { size_bytes, step_ms, used_bytes } = &self.run.metrics.disk_use;
         let fullest = used_bytes.iter().rev().max_by_key(|(_, used)| used.iter().max());
         let Some((directory, used)) = fullest else { return };
 
@@ -196,7 +196,7 @@ impl Dashboard<'_> {
         self.curve(Curve {
             name: self.say("disk"),
             detail: directory,
-            figure: None,
+            metric: None,
             height: TALL,
             steps,
             top: Some(*size_bytes),

@@ -17,7 +17,7 @@ use serde_json::json;
 use super::sheet::{AXIS, Axis, BOLD, Font, LEFT, PLAIN, Plot, SMALL, Sheet, round_time};
 use super::{ACCENT, AMBER, BAD, INK, LINE, LOSS, Layout, MUTED, PAPER, Picture, name_of, number};
 use crate::answer::{self, limit_of};
-use crate::{ExpectationReport, Figure, Harm, JudgedRun, Language, View};
+use crate::{ExpectationReport, Harm, JudgedRun, Language, Metric, View};
 
 // These sizes are in pixels.
 const BAR: i32 = 22;
@@ -38,8 +38,8 @@ pub struct Marker {
 pub struct Incident<'a> {
     pub run: &'a JudgedRun,
     pub series: &'a Series,
-    /// The figure that the page is about. Its panel comes first.
-    pub asked: Option<Figure>,
+    /// The metric that the page is about. Its panel comes first.
+    pub asked: Option<Metric>,
     /// In the order of time, and numbered from 1.
     pub markers: &'a [Marker],
 }
@@ -108,15 +108,15 @@ pub(crate) fn describe_cluster(run: &JudgedRun, series: &Series, language: Langu
         "brokers": run.settings.brokers,
         "zones": series.servers.iter().filter_map(|lane| lane.zone.as_ref()).dedup().count(),
         "partitions": series.partitions.as_ref().map(Partitions::most),
-        "amount": run.figures.counts.sent,
-        "has_mirror": run.figures.has_mirror,
+        "amount": run.metrics.counts.sent,
+        "has_mirror": run.metrics.has_mirror,
     });
     language.say("incident-cluster", fields)
 }
 
-/// The expectation that the panel of a figure is about: one that has failed, or else the first.
-fn expectation(run: &JudgedRun, figure: Figure) -> Option<&ExpectationReport> {
-    let own = run.conclusion.expectations.iter().filter(|it| it.figure == Some(figure));
+/// The expectation that the panel of a metric is about: one that has failed, or else the first.
+fn expectation(run: &JudgedRun, metric: Metric) -> Option<&ExpectationReport> {
+    let own = run.conclusion.expectations.iter().filter(|it| it.metric == Some(metric));
     own.min_by_key(|it| !it.has_failed())
 }
 
@@ -228,50 +228,50 @@ impl Dashboard<'_> {
         }
     }
 
-    /// The panel of the figure in question, unless it has one further down. An outage of writes
+    /// The panel of the metric in question, unless it has one further down. An outage of writes
     /// gets one in any case.
-    fn asked(&mut self, asked: Option<Figure>) {
+    fn asked(&mut self, asked: Option<Metric>) {
         let run = self.run;
         let series = self.series;
-        let wait_of = |figure| {
-            let view = expectation(run, figure).map_or(View::SOURCE, |expected| expected.view);
-            series.waits.iter().find(|wait| (wait.figure, wait.view) == (figure, view))
+        let wait_of = |metric| {
+            let view = expectation(run, metric).map_or(View::SOURCE, |expected| expected.view);
+            series.waits.iter().find(|wait| (wait.metric, wait.view) == (metric, view))
         };
         match asked {
-            Some(Figure::Latency) => self.latency(),
-            Some(Figure::Lag) => self.waiting_records(),
-            Some(figure) if let Some(wait) = wait_of(figure) => self.wait(wait),
+            Some(Metric::Latency) => self.latency(),
+            Some(Metric::Lag) => self.waiting_records(),
+            Some(metric) if let Some(wait) = wait_of(metric) => self.wait(wait),
             Some(_) | None => {}
         }
 
-        let is_outage = matches!(asked, Some(Figure::WriteOutage | Figure::LongestWriteOutage));
-        if !is_outage && let Some(wait) = wait_of(Figure::WriteOutage) {
+        let is_outage = matches!(asked, Some(Metric::WriteOutage | Metric::LongestWriteOutage));
+        if !is_outage && let Some(wait) = wait_of(Metric::WriteOutage) {
             self.wait(wait);
         }
     }
 
-    /// Red if the run has failed an expectation about the figure.
-    fn color_of(&self, figure: Option<Figure>, otherwise: RGBColor) -> RGBColor {
-        let expected = figure.and_then(|figure| expectation(self.run, figure));
+    /// Red if the run has failed an expectation about the metric.
+    fn color_of(&self, metric: Option<Metric>, otherwise: RGBColor) -> RGBColor {
+        let expected = metric.and_then(|metric| expectation(self.run, metric));
         if expected.is_some_and(ExpectationReport::has_failed) { BAD } else { otherwise }
     }
 
     /// `31.2 s, expected < 15 s`
-    fn with_limit(&self, figure: Figure, ms: u64) -> String {
-        let limit = expectation(self.run, figure).map(|it| limit_of(it, self.language));
+    fn with_limit(&self, metric: Metric, ms: u64) -> String {
+        let limit = expectation(self.run, metric).map(|it| limit_of(it, self.language));
         let fields = json!({ "value": self.language.duration(ms), "limit": limit });
         self.language.say("incident-value", fields)
     }
 
     fn wait(&mut self, wait: &Wait) {
-        let Wait { figure, view, subject, periods } = wait;
-        let Some(value) = self.run.figures.get_in(*view, *figure) else { return };
+        let Wait { metric, view, subject, periods } = wait;
+        let Some(value) = self.run.metrics.get_in(*view, *metric) else { return };
         let (Some(first), Some(last)) = (periods.first(), periods.last()) else { return };
 
-        let text = self.with_limit(*figure, value);
-        let detail = [Some(figure.name()), subject.as_deref()].into_iter().flatten().join(", ");
-        let place = self.panel(&self.say(figure.name()), &detail, BAR);
-        let color = self.color_of(Some(*figure), LOSS);
+        let text = self.with_limit(*metric, value);
+        let detail = [Some(metric.name()), subject.as_deref()].into_iter().flatten().join(", ");
+        let place = self.panel(&self.say(metric.name()), &detail, BAR);
+        let color = self.color_of(Some(*metric), LOSS);
         for period in periods {
             self.sheet.fill(self.span(period.clone()), place.clone(), color);
         }
@@ -296,7 +296,7 @@ impl Dashboard<'_> {
         let (Some((first, _)), Some((last, _))) = (counts.first(), counts.last()) else { return };
         let name = answer::name_of(harm);
         let place = self.panel(&self.say(name), "", BAR);
-        let color = self.color_of(harm.figure(), LOSS);
+        let color = self.color_of(harm.metric(), LOSS);
 
         let spans = counts.iter().map(|(at, _)| self.span(*at..*at + self.end / 300));
         for span in joined(spans) {
@@ -304,7 +304,7 @@ impl Dashboard<'_> {
         }
 
         let marked: u64 = counts.iter().map(|(_, count)| count).sum();
-        let all = self.run.figures.total(harm).amount;
+        let all = self.run.metrics.total(harm).amount;
         let of_all = if all > marked { Some(number(all)) } else { None };
         let fields = json!({ "amount": marked, "all": of_all });
         let text = self.language.say("incident-records", fields);

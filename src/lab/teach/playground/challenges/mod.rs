@@ -140,7 +140,7 @@ impl Goal {
                     && part.mode == Some(Mode::BelowMinIsr)
                     && part.amount >= REJECTION_MS_MIN
             }),
-            Goal::Any(harm) => run.figures.total(harm).amount > 0,
+            Goal::Any(harm) => run.metrics.total(harm).amount > 0,
         }
     }
 }

@@ -96,9 +96,9 @@ public final class History {
         expect("repeated=0");
     }
 
-    /** Fails unless the whole file has these figures, such as {@code lost=0,repeated<=5}. */
-    public void expect(String figures) {
-        Program.run("check", path.toString(), "--expect", figures);
+    /** Fails unless the whole file has these metrics, such as {@code lost=0,repeated<=5}. */
+    public void expect(String metrics) {
+        Program.run("check", path.toString(), "--expect", metrics);
     }
 
     private static String sent(String topic, int partition, String value) {

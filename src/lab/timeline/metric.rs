@@ -1,6 +1,6 @@
-//! The names and definitions of the figures of a run.
+//! The names and definitions of the metrics of a run.
 
-/// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a figure in kebab
+/// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a metric in kebab
 /// case.
 #[derive(
     Clone,
@@ -17,7 +17,7 @@
 )]
 #[cfg_attr(test, derive(strum::EnumMessage, strum::EnumCount))]
 #[strum(serialize_all = "kebab-case")]
-pub enum Figure {
+pub enum Metric {
     /// Records handed to producers.
     Sent,
     /// Records that were acknowledged.
@@ -159,7 +159,7 @@ pub enum Figure {
     Rto,
 }
 
-impl Figure {
+impl Metric {
     /// Its name in `[expect]`.
     pub fn name(self) -> &'static str {
         self.into()
@@ -168,19 +168,19 @@ impl Figure {
     /// Whether its values are milliseconds.
     pub fn is_time(self) -> bool {
         let metric =
-            faultline_scenario::metric_info(self.name()).expect("every figure is a metric");
+            faultline_scenario::metric_info(self.name()).expect("every metric is a metric");
         metric.kind == faultline_scenario::MetricKind::Millis
     }
 
     /// Whether it compares the two clusters of a mirror.
     pub fn is_of_mirror(self) -> bool {
-        use Figure::*;
+        use Metric::*;
         matches!(self, MirrorMissing | MirrorDuplicated | MirrorAborted | MirrorExtra | Rpo | Rto)
     }
 
     /// Whether it is about waits or groups. Only a fault during the workloads can change it.
     pub fn is_of_service(self) -> bool {
-        use Figure::*;
+        use Metric::*;
         match self {
             Sent | Acked | Failed | Aborted | Unknown | Read | Lost | UnreadableRecords
             | Duplicated | Deleted | Compacted | SentAndMissing | Unconfirmed | Distinct
@@ -196,7 +196,7 @@ impl Figure {
 
     /// Whether less of it is better. The others count work that was done.
     pub fn is_cost(self) -> bool {
-        use Figure::*;
+        use Metric::*;
         !matches!(
             self,
             Sent | Acked
@@ -213,7 +213,7 @@ impl Figure {
 
     /// Whether it can be measured only if the members show their failed commits.
     pub fn is_of_commit_failures(self) -> bool {
-        matches!(self, Figure::CommitOutage | Figure::FailedCommits)
+        matches!(self, Metric::CommitOutage | Metric::FailedCommits)
     }
 }
 
@@ -225,13 +225,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reference_of_scenarios_has_every_figure_with_the_same_definition() {
-        let figures = METRICS
+    fn the_reference_of_scenarios_has_every_metric_with_the_same_definition() {
+        let metrics = METRICS
             .iter()
             .filter(|metric| matches!(metric.kind, MetricKind::Count | MetricKind::Millis));
-        assert_eq!(figures.clone().count(), Figure::COUNT);
-        for metric in figures {
-            let definition = metric.name.parse::<Figure>().unwrap().get_documentation().unwrap();
+        assert_eq!(metrics.clone().count(), Metric::COUNT);
+        for metric in metrics {
+            let definition = metric.name.parse::<Metric>().unwrap().get_documentation().unwrap();
             assert_eq!(
                 definition.trim().replace('\n', " ").to_lowercase(),
                 metric.description.to_lowercase() + "."

@@ -1,4 +1,4 @@
-//! The figures of a run. Those of harm count the entries of its account, and nothing else.
+//! The metrics of a run. Those of harm count the entries of its account, and nothing else.
 //! `gauges` adds those that are no harm, such as the lag.
 
 mod counts;
@@ -13,7 +13,7 @@ use faultline_timeline::errors::ErrorCount;
 use faultline_timeline::groups::Consumers;
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::records::Identity;
-use faultline_timeline::{DiskUse, Figure, GroupFigures};
+use faultline_timeline::{DiskUse, GroupMetrics, Metric};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
@@ -27,9 +27,9 @@ use crate::{Absence, Account, Extent, Harm, Harmed, Symptom, View, Waiter, view_
 
 /// All that a run has measured. It is small, and outlives the run's outcome and its account.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Figures {
-    /// Each figure that was measured.
-    pub values: BTreeMap<(View, Figure), u64>,
+pub struct Metrics {
+    /// Each metric that was measured.
+    pub values: BTreeMap<(View, Metric), u64>,
     /// Each kind of harm that the clients had.
     totals: Vec<Total>,
     /// The records of the only cluster, or of a mirror's source.
@@ -46,7 +46,7 @@ pub struct Figures {
     pub produce_latency_ms: Option<Percentiles>,
     pub group_counts: GroupCounts,
     /// The rebalances and commits of all groups. `None` if there are no groups.
-    pub groups: Option<GroupFigures>,
+    pub groups: Option<GroupMetrics>,
     /// The lag and the delays of each group in each partition.
     pub consumers: Consumers,
     pub client_errors: Vec<ErrorCount>,
@@ -58,7 +58,7 @@ pub struct Figures {
     pub disk_use: DiskUse,
 }
 
-/// The records and the latency of one topic. [`Figures::get_in`] has its other figures.
+/// The records and the latency of one topic. [`Metrics::get_in`] has its other metrics.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Topic {
     pub counts: Counts,
@@ -85,14 +85,14 @@ pub struct LostRecord {
     pub acked_at: Time,
 }
 
-impl Figures {
-    pub fn of(account: &Account<'_>) -> Figures {
+impl Metrics {
+    pub fn of(account: &Account<'_>) -> Metrics {
         let outcome = account.outcome;
         let (counts, counts_of_topics) = Counts::of(&outcome.timeline, &account.entries);
         let produce_latency_ms = produce_latency(outcome);
         let has_outages = account.measured.contains(&(View::SOURCE, Harm::WriteOutage));
 
-        let mut figures = Figures {
+        let mut metrics = Metrics {
             values: count_harm(account),
             totals: totals(account),
             counts,
@@ -110,37 +110,37 @@ impl Figures {
             failover: account.failover.clone(),
             disk_use: outcome.disk_use.clone(),
         };
-        let gauges = gauges::measure(account, &figures);
-        figures.values.extend(gauges);
-        figures
+        let gauges = gauges::measure(account, &metrics);
+        metrics.values.extend(gauges);
+        metrics
     }
 
-    /// The value of a figure, or `None` if the run has no client or no sample that could show it.
-    /// After a failover, the figures that a target has are those of the target.
-    pub fn get(&self, figure: Figure) -> Option<u64> {
-        self.get_in(view_of_clients(figure, self.failover.as_ref()), figure)
+    /// The value of a metric, or `None` if the run has no client or no sample that could show it.
+    /// After a failover, the metrics that a target has are those of the target.
+    pub fn get(&self, metric: Metric) -> Option<u64> {
+        self.get_in(view_of_clients(metric, self.failover.as_ref()), metric)
     }
 
-    /// The value of a figure in a chosen cluster or topic, or `None` if it was not measured there.
-    pub fn get_in(&self, view: View, figure: Figure) -> Option<u64> {
-        self.values.get(&(view, figure)).copied()
+    /// The value of a metric in a chosen cluster or topic, or `None` if it was not measured there.
+    pub fn get_in(&self, view: View, metric: Metric) -> Option<u64> {
+        self.values.get(&(view, metric)).copied()
     }
 
-    /// The value of a figure, or zero if it was not measured. An expectation must tell those two
-    /// apart, and so uses [`Figures::get`].
-    pub fn shown(&self, figure: Figure) -> u64 {
-        self.get(figure).unwrap_or(0)
+    /// The value of a metric, or zero if it was not measured. An expectation must tell those two
+    /// apart, and so uses [`Metrics::get`].
+    pub fn shown(&self, metric: Metric) -> u64 {
+        self.get(metric).unwrap_or(0)
     }
 
-    /// The value of a figure in a chosen cluster or topic, or zero if it was not measured there.
-    pub fn shown_in(&self, view: View, figure: Figure) -> u64 {
-        self.get_in(view, figure).unwrap_or(0)
+    /// The value of a metric in a chosen cluster or topic, or zero if it was not measured there.
+    pub fn shown_in(&self, view: View, metric: Metric) -> u64 {
+        self.get_in(view, metric).unwrap_or(0)
     }
 
     /// All harm of one kind that the clients had. Its amount may be zero.
     pub fn total(&self, kind: Harm) -> Total {
         if let Harm::Beyond(bound) = kind {
-            let value = self.get_in(bound.view, bound.figure);
+            let value = self.get_in(bound.view, bound.metric);
             let amount = value.map_or(0, |value| bound.amount(value));
             return Total { kind, amount, cluster: Side::Source };
         }
@@ -161,7 +161,7 @@ impl Figures {
         match kind {
             Lost | UnreadableRecords | Deleted | Skipped | Exhausted | DeadLettered
             | Duplicated | Reprocessed | Failed | WriteOutage => {
-                Some(self.shown_in(View::topic(topic), kind.figure()?) > 0)
+                Some(self.shown_in(View::topic(topic), kind.metric()?) > 0)
             }
             _ => None,
         }
@@ -175,12 +175,12 @@ impl Figures {
     /// Whether harm of this kind reaches the clients. After a failover, most of what happens on
     /// the source does not.
     pub fn reaches_clients(&self, kind: Harm) -> bool {
-        let figure = kind.figure();
+        let metric = kind.metric();
         match &self.failover {
             // Without the comparison of both clusters, the source was not read either.
-            None => !self.has_mirror && !figure.is_some_and(Figure::is_of_mirror),
+            None => !self.has_mirror && !metric.is_some_and(Metric::is_of_mirror),
             Some(failover) if self.has_failed_over() => {
-                figure.is_some_and(|figure| view_of_clients(figure, Some(failover)) == View::TARGET)
+                metric.is_some_and(|metric| view_of_clients(metric, Some(failover)) == View::TARGET)
             }
             Some(_) => true,
         }
@@ -197,8 +197,8 @@ impl Figures {
     }
 }
 
-/// Computes the figures of harm, for each cluster and topic in which they were measured.
-fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Figure), u64> {
+/// Computes the metrics of harm, for each cluster and topic in which they were measured.
+fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Metric), u64> {
     let mut by_kind: BTreeMap<(View, Harm), Vec<&Harmed>> = BTreeMap::new();
     for entry in &account.entries {
         for view in entry.scope.views() {
@@ -210,7 +210,7 @@ fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Figure), u64> {
     for &(view, kind) in &account.measured {
         let entries = |kind| by_kind.get(&(view, kind)).into_iter().flatten().copied();
         let value = match kind {
-            // On a target, both figures name the records that it lacks.
+            // On a target, both metrics name the records that it lacks.
             Harm::Lost | Harm::MirrorMissing => {
                 sum(entries(Harm::Lost).chain(entries(Harm::MirrorMissing)))
             }
@@ -218,21 +218,21 @@ fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Figure), u64> {
             _ if kind.is_time() => longest(entries(kind)),
             _ => sum(entries(kind)),
         };
-        values.insert((view, kind.figure().expect("a measured kind has a figure")), value);
+        values.insert((view, kind.metric().expect("a measured kind has a metric")), value);
 
-        // Three further figures count a part of one kind, or two kinds together.
+        // Three further metrics count a part of one kind, or two kinds together.
         match kind {
             Harm::Stall if view == View::SOURCE => {
                 let long = entries(kind).filter(|entry| is_long_stall(entry));
-                values.insert((view, Figure::Stalled), longest(long));
+                values.insert((view, Metric::Stalled), longest(long));
             }
             Harm::Reordered if account.outcome.groups.is_some() => {
                 let processed = entries(kind).filter(|entry| entry.scope.group().is_some());
-                values.insert((view, Figure::OutOfOrder), sum(processed));
+                values.insert((view, Metric::OutOfOrder), sum(processed));
             }
             Harm::Duplicated if view != View::TARGET => {
                 let repeated = entries(kind).chain(entries(Harm::Reprocessed));
-                values.insert((view, Figure::Repeated), distinct_records(repeated));
+                values.insert((view, Metric::Repeated), distinct_records(repeated));
             }
             _ => {}
         }
@@ -302,7 +302,7 @@ fn lost_records(entries: &[Harmed]) -> Vec<LostRecord> {
     lost
 }
 
-/// See [`Figures::loss`]. Among equals, it is the ruling on the earliest record.
+/// See [`Metrics::loss`]. Among equals, it is the ruling on the earliest record.
 pub(crate) fn worst_loss(entries: &[Harmed]) -> Option<Ruling> {
     let losses = entries.iter().filter(|entry| {
         matches!(entry.kind, Harm::Lost | Harm::UnreadableRecords)

@@ -1,4 +1,4 @@
-//! The figures of a run: their values in cases whose truth is known, and the second opinion on a
+//! The metrics of a run: their values in cases whose truth is known, and the second opinion on a
 //! timeline with mistakes.
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use faultline_config::ClientProfile;
 use faultline_fuzz::second_opinion;
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::Observation;
-use faultline_report::{Figure, Harm, JudgedRun, Verdict, View};
+use faultline_report::{Harm, JudgedRun, Metric, Verdict, View};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, load, parse};
 use faultline_testkit::{sample, sweep};
@@ -47,23 +47,23 @@ const TRANSACTIONS: &str = "transaction = 2\nconfig = { 'transactional.id' = 'jo
 #[test]
 fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
     let cases: [(_, _, _, &[Harm]); 4] = [
-        ("producers/only-broker-stopped", Figure::WriteOutage, 49..53, &[Harm::WriteOutage]),
+        ("producers/only-broker-stopped", Metric::WriteOutage, 49..53, &[Harm::WriteOutage]),
         (
             "applications/outbox-resends",
-            Figure::WriteOutage,
+            Metric::WriteOutage,
             29..43,
             &[Harm::WriteOutage, Harm::CommitOutage, Harm::Reordered],
         ),
-        ("disks/disk-filled-by-others", Figure::WriteOutage, 578..882, &[Harm::Failed]),
-        ("groups/offsets-on-dead-broker", Figure::Stall, 110..190, &[Harm::Stall]),
+        ("disks/disk-filled-by-others", Metric::WriteOutage, 578..882, &[Harm::Failed]),
+        ("groups/offsets-on-dead-broker", Metric::Stall, 110..190, &[Harm::Stall]),
     ];
-    for (path, figure, seconds, first) in cases {
+    for (path, metric, seconds, first) in cases {
         let scenario = shipped(path);
         for seed in sample(1, 1..=20) {
             let report = checked(&scenario, seed);
             let place =
                 format!("{path}, seed {seed}: {:?} {:?}", report.harms, report.conclusion.problems);
-            assert!(seconds.contains(&(report.figures.get(figure).unwrap() / 1_000)), "{place}");
+            assert!(seconds.contains(&(report.metrics.get(metric).unwrap() / 1_000)), "{place}");
             assert_eq!(report.conclusion.verdict, Verdict::AsExpected, "{place}");
             let mut answered = Vec::from_iter(report.answered().map(|it| it.harm));
             answered.dedup();
@@ -79,7 +79,7 @@ fn a_partition_that_is_added_after_the_last_send_prolongs_no_pause() {
         target = 'client(producer-1)'\n\
         [[fault]]\nat = '90s'\ndo = 'create-partitions'\ntarget = 't'\ncount = 3";
     assert_eq!(
-        checked(&own("records = 1\nacks = '1'", rest), 1).figures.shown(Figure::WriteOutage),
+        checked(&own("records = 1\nacks = '1'", rest), 1).metrics.shown(Metric::WriteOutage),
         40_000
     );
 }
@@ -100,7 +100,7 @@ fn a_group_has_processed_or_skipped_each_record_that_retention_has_passed() {
             "records = 100\nrate = 20\nstart = '4s'\nacks = 'all'\ntimestamp-offset = '-720h'";
         let report = checked(&own(producer, &rest), 1);
         assert_eq!(
-            report.figures.shown(Figure::Processed) + report.figures.shown(Figure::Skipped),
+            report.metrics.shown(Metric::Processed) + report.metrics.shown(Metric::Skipped),
             100,
             "{rest}"
         );
@@ -115,11 +115,11 @@ fn an_outage_counts_however_a_send_meets_it() {
     {
         let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);
         assert!(
-            (19_000..35_000).contains(&report.figures.shown(Figure::WriteOutage)),
+            (19_000..35_000).contains(&report.metrics.shown(Metric::WriteOutage)),
             "{keys}: {:?}",
-            report.figures.pauses
+            report.metrics.pauses
         );
-        assert_eq!(checked(&own(STEADY, keys), 1).figures.shown(Figure::WriteOutage), 0, "{keys}");
+        assert_eq!(checked(&own(STEADY, keys), 1).metrics.shown(Metric::WriteOutage), 0, "{keys}");
     }
 }
 
@@ -127,10 +127,10 @@ fn an_outage_counts_however_a_send_meets_it() {
 fn the_longest_outage_does_not_add_up_over_faults() {
     let second = OUTAGE.replace("'5s'", "'45s'").replace("'20s'", "'40s'");
     let producer = "records = 100\nrate = 1\nacks = 'all'";
-    let figures = checked(&own(producer, &format!("{OUTAGE}{second}")), 1).figures;
+    let metrics = checked(&own(producer, &format!("{OUTAGE}{second}")), 1).metrics;
 
-    assert!(figures.shown(Figure::WriteOutage) > 58_000);
-    assert!((39_000..50_000).contains(&figures.shown(Figure::LongestWriteOutage)));
+    assert!(metrics.shown(Metric::WriteOutage) > 58_000);
+    assert!((39_000..50_000).contains(&metrics.shown(Metric::LongestWriteOutage)));
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn no_other_producer_hides_an_outage() {
                  [[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 2\n{keys}\n{OUTAGE}"
             );
             assert!(
-                checked(&own(STEADY, &other), 1).figures.shown(Figure::WriteOutage) > 19_000,
+                checked(&own(STEADY, &other), 1).metrics.shown(Metric::WriteOutage) > 19_000,
                 "{topic}: {keys}"
             );
         }
@@ -164,7 +164,7 @@ fn a_group_with_two_topics_has_the_time_without_reads_of_each() {
     );
     let report = checked(&own(STEADY, &rest), 1);
     let seconds = ["t", "other"]
-        .map(|topic| report.figures.get_in(View::topic(topic), Figure::Stall).map(|ms| ms / 1_000));
+        .map(|topic| report.metrics.get_in(View::topic(topic), Metric::Stall).map(|ms| ms / 1_000));
     assert!(matches!(seconds, [Some(29..35), Some(0..5)]), "{seconds:?}");
 }
 
@@ -181,10 +181,10 @@ fn a_queued_record_fails_in_the_words_of_its_library() {
 }
 
 #[test]
-fn a_figure_without_a_sample_is_not_measured() {
+fn a_metric_without_a_sample_is_not_measured() {
     let report = checked(&own("records = 3\nacks = '0'", ""), 1);
-    let figures = [Figure::WriteOutage, Figure::Stall, Figure::Latency, Figure::Lost];
-    assert_eq!(figures.map(|figure| report.figures.get(figure)), [None, None, None, Some(0)]);
+    let metrics = [Metric::WriteOutage, Metric::Stall, Metric::Latency, Metric::Lost];
+    assert_eq!(metrics.map(|metric| report.metrics.get(metric)), [None, None, None, Some(0)]);
 }
 
 #[test]
@@ -215,12 +215,12 @@ fn overlook_wishes(outcome: &mut RunOutcome) {
     overlook(outcome, |event| matches!(event.what, TraceKind::Send(_)));
 }
 
-/// The figure to which the second opinion objects, if it sees `truth` and the timeline has seen
+/// The metric to which the second opinion objects, if it sees `truth` and the timeline has seen
 /// `mistaken`.
 fn objection(scenario: &Scenario, truth: &RunOutcome, mistaken: &RunOutcome) -> Option<String> {
     let timeline =
         Timeline::replay(&scenario.variants[0], mistaken.trace.kept(), &mistaken.history).into();
-    let report = JudgedRun::with_figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
+    let report = JudgedRun::with_metrics(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
     second_opinion::check(&scenario.variants[0], truth, &report)
         .map(|failure| failure.signature.site)
 }
@@ -233,10 +233,10 @@ fn the_second_opinion_notices_planted_mistakes() {
     let assert_noticed = |scenario: Scenario, mistakes: &[(&str, Mistake)]| {
         let truth = run_one(&scenario, 0, scenario.seed, RunOptions::default());
         assert_eq!(objection(&scenario, &truth, &truth), None);
-        for (figure, plant) in mistakes {
+        for (metric, plant) in mistakes {
             let mut mistaken = truth.clone();
             plant(&mut mistaken);
-            assert_eq!(objection(&scenario, &truth, &mistaken).as_deref(), Some(*figure));
+            assert_eq!(objection(&scenario, &truth, &mistaken).as_deref(), Some(*metric));
         }
     };
     assert_noticed(
@@ -315,29 +315,29 @@ fn a_bound_notices_a_blocked_send_that_no_event_shows() {
 fn the_second_opinion_notices_each_count_that_is_one_too_high() {
     let scenario = shipped("groups/offsets-on-dead-broker");
     let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
-    fn figure(run: &mut JudgedRun, figure: Figure) -> &mut u64 {
-        run.figures.values.get_mut(&(View::SOURCE, figure)).unwrap()
+    fn metric(run: &mut JudgedRun, metric: Metric) -> &mut u64 {
+        run.metrics.values.get_mut(&(View::SOURCE, metric)).unwrap()
     }
     type Count = fn(&mut JudgedRun) -> &mut u64;
     let counts: [(&str, Count); 14] = [
-        ("lost or unreadable", |report| &mut report.figures.counts.lost_or_unreadable),
+        ("lost or unreadable", |report| &mut report.metrics.counts.lost_or_unreadable),
         ("committed-lag", |report| {
-            report.figures.groups.as_mut().unwrap().committed_lag.get_or_insert(0)
+            report.metrics.groups.as_mut().unwrap().committed_lag.get_or_insert(0)
         }),
-        ("final-lag", |report| report.figures.groups.as_mut().unwrap().final_lag.get_or_insert(0)),
-        ("failed-commits", |report| &mut report.figures.groups.as_mut().unwrap().failed_commits),
-        ("lost or unreadable", |report| &mut report.figures.counts.unreadable),
-        ("unconfirmed", |report| &mut report.figures.counts.unconfirmed),
-        ("lag", |report| &mut report.figures.consumers.partitions[0].lag),
-        ("processed", |report| &mut report.figures.group_counts.processed),
-        ("reprocessed", |report| &mut report.figures.group_counts.reprocessed),
-        ("repeated", |report| figure(report, Figure::Repeated)),
-        ("lost", |report| figure(report, Figure::Lost)),
-        ("unprocessed", |report| figure(report, Figure::Unprocessed)),
-        ("skipped", |report| &mut report.figures.group_counts.skipped),
-        ("dead-lettered", |report| &mut report.figures.group_counts.dead_lettered),
+        ("final-lag", |report| report.metrics.groups.as_mut().unwrap().final_lag.get_or_insert(0)),
+        ("failed-commits", |report| &mut report.metrics.groups.as_mut().unwrap().failed_commits),
+        ("lost or unreadable", |report| &mut report.metrics.counts.unreadable),
+        ("unconfirmed", |report| &mut report.metrics.counts.unconfirmed),
+        ("lag", |report| &mut report.metrics.consumers.partitions[0].lag),
+        ("processed", |report| &mut report.metrics.group_counts.processed),
+        ("reprocessed", |report| &mut report.metrics.group_counts.reprocessed),
+        ("repeated", |report| metric(report, Metric::Repeated)),
+        ("lost", |report| metric(report, Metric::Lost)),
+        ("unprocessed", |report| metric(report, Metric::Unprocessed)),
+        ("skipped", |report| &mut report.metrics.group_counts.skipped),
+        ("dead-lettered", |report| &mut report.metrics.group_counts.dead_lettered),
     ];
-    let truth = JudgedRun::with_figures(&scenario, 0, &outcome);
+    let truth = JudgedRun::with_metrics(&scenario, 0, &outcome);
     for (name, count) in counts {
         let mut report = truth.clone();
         *count(&mut report) += 1;
@@ -355,8 +355,8 @@ fn an_expectation_can_name_every_harm() {
     for harm in Harm::ALL.into_iter().chain([Harm::Deleted]) {
         let report = if harm == Harm::Exhausted { &shared } else { &ordinary };
         assert_eq!(
-            report.measured(harm.figure().unwrap().name()),
-            Some(report.figures.total(harm).amount),
+            report.measured(harm.metric().unwrap().name()),
+            Some(report.metrics.total(harm).amount),
             "{harm}"
         );
     }
@@ -424,13 +424,13 @@ fn no_story_names_a_setting_that_the_client_lacks() {
 #[test]
 fn two_skipped_records_that_were_acknowledged_at_one_offset_count_twice() {
     let scenario = fixture("skipped-at-one-offset");
-    assert!(checked(&scenario, scenario.seed).figures.shown(Figure::Skipped) > 0);
+    assert!(checked(&scenario, scenario.seed).metrics.shown(Metric::Skipped) > 0);
 }
 
 #[test]
 fn a_send_keeps_its_wait_when_it_goes_to_a_partition_that_was_created_meanwhile() {
     let scenario = fixture("wait-for-a-new-partition");
-    assert!(checked(&scenario, scenario.seed).figures.shown(Figure::WriteOutage) > 10_400);
+    assert!(checked(&scenario, scenario.seed).metrics.shown(Metric::WriteOutage) > 10_400);
 }
 
 #[test]
@@ -469,8 +469,8 @@ fn lag_counts_a_record_until_it_is_deleted() {
                  [[fault]]\nat = '{deleted_at}s'\ndo = 'delete-records'\ntarget = 't'"
             );
             let lag = checked(&own("records = 70\nrate = 2\nacks = 'all'", &rest), 1)
-                .figures
-                .shown(Figure::Lag);
+                .metrics
+                .shown(Metric::Lag);
             assert!(
                 lag.abs_diff((deleted_at - 5).max(35 - deleted_at)) <= 1,
                 "{absence}, {deleted_at}: {lag}"
@@ -486,11 +486,11 @@ fn the_pause_of_its_own_process_is_no_latency_of_a_producer() {
             "{keys}[[fault]]\nat = '5800ms'\ndo = 'pause'\ntarget = 'client(producer-1)'\n\
              for = '20s'"
         );
-        assert!(checked(&own(STEADY, &pause), 1).figures.shown(Figure::Latency) < 3_000, "{keys}");
+        assert!(checked(&own(STEADY, &pause), 1).metrics.shown(Metric::Latency) < 3_000, "{keys}");
     }
 }
 
-/// A figure describes the incident, and not the moment at which the run stopped looking.
+/// A metric describes the incident, and not the moment at which the run stopped looking.
 #[test]
 fn a_longer_run_changes_no_count() {
     let faults = ["power-loss", "crash", "pause", "isolate"];
@@ -512,8 +512,8 @@ fn a_longer_run_changes_no_count() {
                 &parse("own", "", &format!("# A claim.\n{duration}\n{rest}")).unwrap(),
                 seed,
             );
-            [Figure::Lost, Figure::Skipped, Figure::Unprocessed, Figure::Repeated]
-                .map(|figure| report.figures.get(figure))
+            [Metric::Lost, Metric::Skipped, Metric::Unprocessed, Metric::Repeated]
+                .map(|metric| report.metrics.get(metric))
         });
         assert_eq!(short, long, "seed {seed}:\n{rest}");
     }
@@ -526,11 +526,11 @@ fn a_source_that_is_down_has_records_to_write() {
             "exit-after = '10200ms'\nback-after = '{seconds}s'\ncheckpoint-interval = '4s'"
         );
         let report = checked(&own(STEADY, &keys), 1);
-        for figure in [Figure::WriteOutage, Figure::Latency] {
+        for metric in [Metric::WriteOutage, Metric::Latency] {
             assert!(
-                report.figures.get(figure).unwrap().abs_diff(seconds * 1_000) < 700,
-                "{figure:?}: {:?}",
-                report.figures.pauses
+                report.metrics.get(metric).unwrap().abs_diff(seconds * 1_000) < 700,
+                "{metric:?}: {:?}",
+                report.metrics.pauses
             );
         }
     }
@@ -541,14 +541,14 @@ fn an_expectation_of_failed_sends_counts_what_the_harm_counts() {
     let keys = "config = { 'delivery.timeout.ms' = 3000, 'request.timeout.ms' = 2000 }\n";
     let report =
         checked(&own(STEADY, &format!("{keys}{}", OUTAGE.replace("crash", "power-loss"))), 1);
-    assert!(report.figures.counts.unconfirmed > 0);
-    assert_eq!(report.figures.get(Figure::Failed), Some(report.figures.total(Harm::Failed).amount));
+    assert!(report.metrics.counts.unconfirmed > 0);
+    assert_eq!(report.metrics.get(Metric::Failed), Some(report.metrics.total(Harm::Failed).amount));
 }
 
 #[test]
 fn a_transaction_counts_only_the_records_that_it_has_sent() {
     let report = checked(&own(STEADY, &format!("exit-after = '2200ms'\n{TRANSACTIONS}")), 1);
-    assert_eq!((report.figures.counts.sent, report.figures.counts.acked), (5, 4));
+    assert_eq!((report.metrics.counts.sent, report.metrics.counts.acked), (5, 4));
 }
 
 fn assert_expectations_are_met(name: &str) {
@@ -578,7 +578,7 @@ fn an_expelled_member_dies_if_its_group_was_deleted() {
 fn a_duplicate_ends_the_wait_for_a_follower_outside_the_isr() {
     let scenario = fixture("follower-loses-directory");
     for seed in sample(2, 1..=20) {
-        let outage_ms = checked(&scenario, seed).figures.shown(Figure::WriteOutage);
+        let outage_ms = checked(&scenario, seed).metrics.shown(Metric::WriteOutage);
         assert!((25_000..35_000).contains(&outage_ms), "seed {seed}: {outage_ms} ms");
     }
 }
@@ -587,14 +587,14 @@ fn a_duplicate_ends_the_wait_for_a_follower_outside_the_isr() {
 #[cfg_attr(debug_assertions, ignore = "slow without --release")]
 fn a_wait_that_never_ends_counts_until_the_run_does() {
     assert!(
-        checked(&fixture("never-gets-its-id"), 1).figures.shown(Figure::WriteOutage) > 3_000_000
+        checked(&fixture("never-gets-its-id"), 1).metrics.shown(Metric::WriteOutage) > 3_000_000
     );
 
     // The group meets the batch within twenty seconds, and has time until the final read.
     let scenario = fixture("group-at-corrupt-batch");
     let outcome = run_one(&scenario, 0, 1, RunOptions::default());
     let waited = outcome.timeline.final_read_at().unwrap().since(outcome.started_at);
-    let stall_ms = checked(&scenario, 1).figures.shown(Figure::Stall);
+    let stall_ms = checked(&scenario, 1).metrics.shown(Metric::Stall);
     assert!(stall_ms > 75_000 && stall_ms + 20_000 > waited.as_millis() as u64, "{waited:?}");
 }
 
@@ -605,6 +605,6 @@ fn all_sends_of_kafkajs_that_were_in_flight_fail_in_a_long_outage() {
         let producer = format!("client = 'kafkajs'\nrecords = {}\nrate = 10", 11 + in_flight);
         let pause = "[[fault]]\nat = '1050ms'\ndo = 'pause'\ntarget = 'brokers'\n";
         let scenario = own(&format!("{producer}\nacks = 'all'"), &format!("{pause}{OUTAGE}"));
-        assert_eq!(checked(&scenario, 1).figures.counts.acked, 11, "{in_flight} in flight");
+        assert_eq!(checked(&scenario, 1).metrics.counts.acked, 11, "{in_flight} in flight");
     }
 }

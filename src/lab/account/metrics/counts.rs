@@ -79,7 +79,7 @@ impl Counts {
         (all, topics)
     }
 
-    /// The figure and the harm `failed`: the records that were neither acknowledged nor written.
+    /// The metric and the harm `failed`: the records that were neither acknowledged nor written.
     pub fn failed_or_unconfirmed(&self) -> u64 {
         self.failed + self.unconfirmed
     }
@@ -138,7 +138,7 @@ impl Counts {
     }
 }
 
-/// The records of the simulated groups on the only cluster, or on a mirror's source. The figures of
+/// The records of the simulated groups on the only cluster, or on a mirror's source. The metrics of
 /// the same names also count users' programs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]

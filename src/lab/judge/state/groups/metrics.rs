@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use faultline_trace::outcome::GroupFigures;
+use faultline_trace::outcome::GroupMetrics;
 
 use super::{Group, Groups};
 use crate::rules::prelude::*;
@@ -27,12 +27,12 @@ impl Rebalancing {
 impl Groups {
     /// The rebalances, the windows and the time without an owner of all groups, or `None` if the
     /// run has no group. Members report these only to the judge. The timeline counts the records.
-    pub fn figures(&self, now: Time) -> Option<GroupFigures> {
+    pub fn metrics(&self, now: Time) -> Option<GroupMetrics> {
         if self.groups.is_empty() {
             return None;
         }
 
-        let mut all = GroupFigures::default();
+        let mut all = GroupMetrics::default();
         for group in self.groups.values() {
             all.rebalances += (group.generations.len() - group.warm_generations) as u64;
             let own = group.rebalancing.as_ref().map(|time| time.until(now).as_millis() as u64);
@@ -45,7 +45,7 @@ impl Groups {
         Some(all)
     }
 
-    /// Takes the warm-up out of the figures.
+    /// Takes the warm-up out of the metrics.
     pub(crate) fn begin(&mut self, time_zero: Time) {
         for group in self.groups.values_mut() {
             group.warm_generations = group.generations.len();

@@ -1,4 +1,4 @@
-//! The figures that are no sum over one kind of entry: the work that was done, latency, lag,
+//! The metrics that are no sum over one kind of entry: the work that was done, latency, lag,
 //! rebalances and the results of programs. Some others only give a field of [`Counts`] its name.
 
 use std::collections::BTreeMap;
@@ -10,12 +10,12 @@ use faultline_protocol::topic_of;
 use faultline_timeline::groups::Reading;
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::writes::Outage;
-use faultline_timeline::{Figure, GroupFigures, Timeline};
+use faultline_timeline::{GroupMetrics, Metric, Timeline};
 use indexmap::IndexMap;
 use serde::Serialize;
 
 use super::counts::CountsOfTopics;
-use crate::{Account, Counts, Figures, Harm, Scope, Topic, View};
+use crate::{Account, Counts, Harm, Metrics, Scope, Topic, View};
 
 /// The write outages of the worst partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -82,67 +82,67 @@ pub(super) fn topics(
 }
 
 /// Measures every gauge that the run can show.
-pub(super) fn measure(account: &Account<'_>, figures: &Figures) -> BTreeMap<(View, Figure), u64> {
+pub(super) fn measure(account: &Account<'_>, metrics: &Metrics) -> BTreeMap<(View, Metric), u64> {
     let mut gauges = Gauges(BTreeMap::new());
 
-    gauges.add_sends(View::SOURCE, &figures.counts, figures.produce_latency_ms);
-    for (name, topic) in &figures.topics {
+    gauges.add_sends(View::SOURCE, &metrics.counts, metrics.produce_latency_ms);
+    for (name, topic) in &metrics.topics {
         gauges.add_sends(View::topic(name), &topic.counts, topic.produce_latency_ms);
     }
     gauges.add_longest_outages(account);
     gauges.add_cluster(account);
 
     gauges.add_processed(account);
-    for reading in &figures.consumers.partitions {
+    for reading in &metrics.consumers.partitions {
         gauges.add_reading(reading);
     }
-    if let Some(groups) = &figures.groups {
+    if let Some(groups) = &metrics.groups {
         gauges.add_groups(groups, account.outcome);
     }
 
     if !account.variant.services().is_empty() {
         gauges.add_outputs(account);
     }
-    if let Some(failover) = &figures.failover {
+    if let Some(failover) = &metrics.failover {
         gauges.add_mirror(failover);
     }
     gauges.0
 }
 
-struct Gauges(BTreeMap<(View, Figure), u64>);
+struct Gauges(BTreeMap<(View, Metric), u64>);
 
 impl Gauges {
-    /// Sets a figure, unless `value` is `None`.
-    fn set(&mut self, view: View, figure: Figure, value: impl Into<Option<u64>>) {
+    /// Sets a metric, unless `value` is `None`.
+    fn set(&mut self, view: View, metric: Metric, value: impl Into<Option<u64>>) {
         if let Some(value) = value.into() {
-            self.0.insert((view, figure), value);
+            self.0.insert((view, metric), value);
         }
     }
 
-    /// Adds to a figure of a topic, and to that of the cluster.
-    fn add(&mut self, topic: &str, figure: Figure, value: u64) {
+    /// Adds to a metric of a topic, and to that of the cluster.
+    fn add(&mut self, topic: &str, metric: Metric, value: u64) {
         for view in [View::SOURCE, View::topic(topic)] {
-            *self.0.entry((view, figure)).or_default() += value;
+            *self.0.entry((view, metric)).or_default() += value;
         }
     }
 
-    /// Raises a figure of a topic, and that of the cluster, to at least `value`.
-    fn raise(&mut self, topic: &str, figure: Figure, value: u64) {
+    /// Raises a metric of a topic, and that of the cluster, to at least `value`.
+    fn raise(&mut self, topic: &str, metric: Metric, value: u64) {
         for view in [View::SOURCE, View::topic(topic)] {
-            let highest = self.0.entry((view, figure)).or_default();
+            let highest = self.0.entry((view, metric)).or_default();
             *highest = value.max(*highest);
         }
     }
 
     fn add_sends(&mut self, view: View, counts: &Counts, latency: Option<Percentiles>) {
-        self.set(view, Figure::Sent, counts.sent);
-        self.set(view, Figure::Acked, counts.acked);
-        self.set(view, Figure::Unknown, counts.unknown);
-        self.set(view, Figure::Unconfirmed, counts.unconfirmed);
-        self.set(view, Figure::SentAndMissing, counts.sent_and_missing);
-        self.set(view, Figure::Compacted, counts.compacted);
-        self.set(view, Figure::Read, counts.read);
-        self.set(view, Figure::Latency, latency.map(|latency| latency.p99.ceil() as u64));
+        self.set(view, Metric::Sent, counts.sent);
+        self.set(view, Metric::Acked, counts.acked);
+        self.set(view, Metric::Unknown, counts.unknown);
+        self.set(view, Metric::Unconfirmed, counts.unconfirmed);
+        self.set(view, Metric::SentAndMissing, counts.sent_and_missing);
+        self.set(view, Metric::Compacted, counts.compacted);
+        self.set(view, Metric::Read, counts.read);
+        self.set(view, Metric::Latency, latency.map(|latency| latency.p99.ceil() as u64));
     }
 
     fn add_longest_outages(&mut self, account: &Account<'_>) {
@@ -156,7 +156,7 @@ impl Gauges {
                 .iter()
                 .filter(|outage| Scope::of_partition(outage.partition).views().contains(&view));
             let longest = own.map(Outage::length).max().unwrap_or_default();
-            self.set(view, Figure::LongestWriteOutage, longest.as_millis() as u64);
+            self.set(view, Metric::LongestWriteOutage, longest.as_millis() as u64);
         }
     }
 
@@ -165,49 +165,49 @@ impl Gauges {
             state.isr.len() < state.replicas.len()
                 && variant.topics.iter().any(|topic| topic.name == state.partition.topic.as_str())
         });
-        self.set(View::SOURCE, Figure::UnderReplicated, under_replicated.as_millis() as u64);
-        self.set(View::SOURCE, Figure::Throughput, outcome.timeline.throughput());
-        self.set(View::SOURCE, Figure::ReadFromFollowers, outcome.timeline.read_from_followers());
+        self.set(View::SOURCE, Metric::UnderReplicated, under_replicated.as_millis() as u64);
+        self.set(View::SOURCE, Metric::Throughput, outcome.timeline.throughput());
+        self.set(View::SOURCE, Metric::ReadFromFollowers, outcome.timeline.read_from_followers());
     }
 
     fn add_processed(&mut self, account: &Account<'_>) {
-        // A reader that has processed nothing has this figure too.
+        // A reader that has processed nothing has this metric too.
         for &(view, kind) in &account.measured {
             if kind == Harm::Reprocessed && view != View::TARGET {
-                self.set(view, Figure::Processed, 0);
+                self.set(view, Metric::Processed, 0);
             }
         }
 
         for (partition, records) in account.outcome.timeline.processed() {
-            self.add(topic_of(&partition), Figure::Processed, records);
+            self.add(topic_of(&partition), Metric::Processed, records);
         }
         for program in &account.programs {
-            self.add(&program.topic, Figure::Processed, program.processed);
+            self.add(&program.topic, Metric::Processed, program.processed);
         }
     }
 
     fn add_reading(&mut self, reading: &Reading) {
         let topic = topic_of(&reading.partition);
-        self.raise(topic, Figure::Lag, reading.lag);
+        self.raise(topic, Metric::Lag, reading.lag);
         if reading.longest.is_some() || reading.first_unprocessed.is_some() {
-            self.raise(topic, Figure::ProcessingDelay, reading.processing_delay_ms);
+            self.raise(topic, Metric::ProcessingDelay, reading.processing_delay_ms);
         }
     }
 
-    fn add_groups(&mut self, groups: &GroupFigures, outcome: &RunOutcome) {
+    fn add_groups(&mut self, groups: &GroupMetrics, outcome: &RunOutcome) {
         let view = View::SOURCE;
-        self.set(view, Figure::Rebalancing, groups.rebalancing_ms);
-        self.set(view, Figure::CommittedLag, groups.committed_lag);
-        self.set(view, Figure::FinalLag, groups.final_lag);
+        self.set(view, Metric::Rebalancing, groups.rebalancing_ms);
+        self.set(view, Metric::CommittedLag, groups.committed_lag);
+        self.set(view, Metric::FinalLag, groups.final_lag);
 
         if outcome.timeline.has_tried_to_commit() && !outcome.state.has_unseen_commits {
-            self.set(view, Figure::FailedCommits, groups.failed_commits);
+            self.set(view, Metric::FailedCommits, groups.failed_commits);
         }
         if !groups.are_all_shared {
-            self.set(view, Figure::Rebalances, groups.rebalances);
-            self.set(view, Figure::Windows, groups.windows);
-            self.set(view, Figure::BrokenWindows, groups.broken_windows);
-            self.set(view, Figure::Unowned, groups.unowned_ms);
+            self.set(view, Metric::Rebalances, groups.rebalances);
+            self.set(view, Metric::Windows, groups.windows);
+            self.set(view, Metric::BrokenWindows, groups.broken_windows);
+            self.set(view, Metric::Unowned, groups.unowned_ms);
         }
     }
 
@@ -216,13 +216,13 @@ impl Gauges {
         for topic in &variant.topics {
             let records = outcome.timeline.final_records(&outcome.history, &topic.name);
             let distinct = outcome.timeline.distinct(&records);
-            self.add(&topic.name, Figure::Distinct, distinct as u64);
-            self.add(&topic.name, Figure::Redundant, (records.len() - distinct) as u64);
+            self.add(&topic.name, Metric::Distinct, distinct as u64);
+            self.add(&topic.name, Metric::Redundant, (records.len() - distinct) as u64);
         }
 
         for result in &outcome.results {
             if let Ok(expected) = &result.expected {
-                let wrong = self.0.entry((View::SOURCE, Figure::WrongResults)).or_default();
+                let wrong = self.0.entry((View::SOURCE, Metric::WrongResults)).or_default();
                 *wrong += u64::from(expected[..] != result.found[..]);
             }
         }
@@ -232,7 +232,7 @@ impl Gauges {
         // Records that were written to the target itself have no age on the source.
         let is_age_known = failover.rpo_ms > 0 || failover.missing == 0;
         if failover.written > 0 && is_age_known {
-            self.set(View::TARGET, Figure::Rpo, failover.rpo_ms);
+            self.set(View::TARGET, Metric::Rpo, failover.rpo_ms);
         }
     }
 }
