@@ -69,7 +69,7 @@ def test_an_aborted_payment_is_neither_lost_nor_booked(kafka, history):
     producer.commit_transaction()
     history.transaction_committed()
     book(kafka, history.of_group("ledger"), last=b"tried again")
-    history.expect("lost=0,repeated=0")
+    history.expect("lost=0,duplicated=0,reprocessed=0")
     history.of_group("careless").processed("payments", 0, 0, "cancelled")
     with pytest.raises(AssertionError, match="aborted-read"):
         history.expect("lost=0")

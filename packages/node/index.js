@@ -106,10 +106,10 @@ export class History {
 
   /** Fails if Kafka has a record twice, or a group processed one twice. */
   assertNoDuplicates() {
-    this.expect("repeated=0");
+    this.expect("duplicated=0,reprocessed=0");
   }
 
-  /** Fails unless the whole file has these metrics, such as "lost=0,repeated<=5". @param {string} metrics */
+  /** Fails unless the whole file has these metrics, such as "lost=0,reprocessed<=5". @param {string} metrics */
   expect(metrics) {
     run("check", this.#path, "--expect", metrics);
   }

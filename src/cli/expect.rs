@@ -9,9 +9,9 @@ use faultline_judge::check::{Anomalies, Anomaly, Evidence, Measured, records};
 use faultline_report::Metric;
 
 /// The metrics that a history can show.
-const METRICS: [Metric; 6] = {
+const METRICS: [Metric; 5] = {
     use Metric::*;
-    [Lost, Skipped, Duplicated, Reprocessed, Repeated, Processed]
+    [Lost, Skipped, Duplicated, Reprocessed, Processed]
 };
 
 /// One item of `--expect`.
@@ -41,7 +41,10 @@ impl FromStr for Expectation {
 
         let metric = match name.trim() {
             // This is its former name.
-            "duplicate" => Metric::Repeated,
+            "duplicate" => Metric::Duplicated,
+            name if let Some(advice) = faultline_scenario::replacement_of(name) => {
+                return Err(format!("`{name}` is no longer a metric; {advice}"));
+            }
             name => METRICS.into_iter().find(|metric| metric.name() == name).ok_or_else(mistake)?,
         };
         Ok(Expectation { text: text.trim().to_owned(), metric, allowed })
@@ -71,14 +74,14 @@ impl Found<'_> {
     /// that they do.
     pub fn unmet(&self, expectations: &[Expectation]) -> Vec<String> {
         let mut unmet = self.idleness();
-        let names_skipped = expectations.iter().any(|expected| expected.metric == Metric::Skipped);
         unmet.extend(
-            expectations.iter().filter_map(|expected| self.problem(expected, names_skipped)),
+            expectations.iter().filter_map(|expected| self.problem(expected, expectations)),
         );
         unmet
     }
 
-    fn problem(&self, expectation: &Expectation, names_skipped: bool) -> Option<String> {
+    fn problem(&self, expectation: &Expectation, all: &[Expectation]) -> Option<String> {
+        let names = |metric| all.iter().any(|expected| expected.metric == metric);
         let Expectation { text, metric, allowed } = expectation;
         let found = self.metric(*metric);
         if !allowed.contains(&found) {
@@ -92,10 +95,11 @@ impl Found<'_> {
             }
             // A history shows a skipped record as lost, unless a second consumer has read it. So
             // skipped records count against `lost` if they have no limit of their own.
-            Metric::Lost if !names_skipped && found + skipped > *allowed.end() => Some(format!(
-                "{} skipped (expected {text}; `skipped<=N` allows that)",
-                records(skipped)
-            )),
+            Metric::Lost if !names(Metric::Skipped) && found + skipped > *allowed.end() => Some(
+                format!("{} skipped (expected {text}; `skipped<=N` allows that)", records(skipped)),
+            ),
+            // These two together forbid any repetition, and without a group only the log has one.
+            Metric::Reprocessed if names(Metric::Duplicated) => None,
             Metric::Skipped | Metric::Reprocessed if self.measured.groups.is_empty() => {
                 Some(format!("{text} was not checked, because the history names no group"))
             }
@@ -125,7 +129,6 @@ impl Found<'_> {
             }
             Metric::Duplicated => self.anomalies.evidence(Anomaly::Duplicate).len() as u64,
             Metric::Reprocessed => groups.map(|group| group.read_again).sum(),
-            Metric::Repeated => self.metric(Metric::Duplicated) + self.metric(Metric::Reprocessed),
             // Only `processed` is left of `METRICS`.
             _ => self.measured.values.read,
         }

@@ -218,7 +218,7 @@ pub struct RunArgs {
 Examples:
   faultline run leader-power-loss --keep history
   faultline check reports/leader-power-loss/history-acks=1-1.jsonl
-  faultline check history.jsonl --expect lost=0,repeated=0
+  faultline check history.jsonl --expect lost=0,duplicated=0,reprocessed=0
   faultline check history.jsonl --format json
   my-tool | faultline check -
   kafka-verifiable-producer … >sent.json; kafka-verifiable-consumer --verbose … >read.json
@@ -242,11 +242,10 @@ pub struct CheckArgs {
     /// A setting of the clients or the cluster, such as acks=1, as in the first line of a history.
     #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
     config: Vec<(String, String)>,
-    /// What must hold, such as lost=0,repeated<=5,processed>=100. Then only this decides the exit
-    /// code, whatever Kafka allows. An acknowledged record is `lost` if Kafka dropped it or nobody
-    /// read it, and `skipped` if only a group missed it. It is `duplicated` in the log or
-    /// `reprocessed` by a group, and `repeated` adds up both. A history in which nothing was
-    /// processed fails.
+    /// What must hold, such as lost=0,reprocessed<=5,processed>=100. Then only this decides the
+    /// exit code, whatever Kafka allows. An acknowledged record is `lost` if Kafka dropped it or
+    /// nobody read it, and `skipped` if only a group missed it. It is `duplicated` in the log
+    /// or `reprocessed` by a group. A history in which nothing was processed fails.
     #[arg(long, value_name = "METRIC=N,…", value_delimiter = ',')]
     expect: Vec<expect::Expectation>,
     /// What to print on stdout.

@@ -8,7 +8,7 @@ const ONE_ZONE: &str = include_str!("../fixtures/one-zone.toml");
 
 #[test]
 fn a_pass_names_the_worst_seed_and_is_the_same_from_shards() {
-    let limited = ONE_ZONE.replace("lost = 0", "longest-write-outage = '< 59s'");
+    let limited = ONE_ZONE.replace("lost = 0", "write-outage = '< 59s'");
     let here = directory_with(&limited.replace("racks = 1", "racks = 1, kinds = ['power-loss']"));
     let fuzz = |seeds: &str| {
         json(&format!("faultline fuzz mine.toml --jobs 1 {seeds}"), &here)["tested"].take()

@@ -145,7 +145,7 @@ fn an_incident_whose_state_never_comes_gets_no_tick() {
 
 #[test]
 fn a_limit_that_only_a_cut_breaks_names_an_option_with_which_the_file_passes() {
-    let scenario = safe().replace("lost = 0", "longest-write-outage = '< 40s'");
+    let scenario = safe().replace("lost = 0", "write-outage = '< 40s'");
     let (code, report) = fuzz_json(&scenario);
     let set = report["exclusion"]["set"].as_str().unwrap();
     assert_eq!((code, set), (1, "tolerate.kinds=crash,lost-disk"));

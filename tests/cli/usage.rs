@@ -96,7 +96,7 @@ fn json_is_alone_on_stdout_and_names_what_happened() {
     for (run, seed) in report["runs"].as_array().expect("runs").iter().zip(1..) {
         assert_eq!(run["seed"], seed);
         assert_eq!(run["verdict"], "as-expected");
-        assert_eq!(run["counts"]["sent"], 100);
+        assert_eq!(run["metrics"]["sent"], 100);
         assert_eq!(run["faults"][0]["do"], "power-loss");
         assert_eq!(run["faults"][0]["resolved"], "broker-1");
         assert!(run["anomalies"]["lost-write"].as_u64().expect("a count") > 0);
@@ -713,13 +713,13 @@ fn each_topic_has_its_own_result_and_its_own_claim() {
     assert_eq!(code(&gate), 0, "{}", text(&gate.stdout));
     let json: Value = serde_json::from_slice(&gate.stdout).expect("JSON and nothing else");
     let (run, topics) = (&json["runs"][0], &json["runs"][0]["topics"]);
-    let gone = topics["clicks"]["counts"]["gone"].as_u64().expect("a count");
+    let gone = topics["clicks"]["metrics"]["lost"].as_u64().expect("a count");
     assert!(
-        gone > 0 && topics["payments"]["counts"]["gone"] == 0 && run["counts"]["gone"] == gone,
+        gone > 0 && topics["payments"]["metrics"]["lost"] == 0 && run["metrics"]["lost"] == gone,
         "{topics}"
     );
     assert_eq!(
-        (&topics["payments"]["counts"]["sent"], &run["claim"]),
+        (&topics["payments"]["metrics"]["sent"], &run["claim"]),
         (&100.into(), &"holds".into())
     );
 
@@ -779,7 +779,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
         [[topic]]\nname = 'orders'\nreplication-factor = 1\n\
         config = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 100\nrate = 10\nacks = '0'\n\
-        [expect]\n'*' = { sent-and-missing = '> 0', lost = 0 }\n";
+        [expect]\n'*' = { failed = '> 0', lost = 0 }\n";
     write(dir.path(), "a.toml", scenario);
     let run = faultline(&["run", "a.toml"], dir.path());
     assert_eq!(code(&run), 0, "{}{}", text(&run.stdout), text(&run.stderr));
@@ -966,7 +966,7 @@ fn the_page_of_a_fuzzed_defect_shows_a_loss_that_only_the_defect_causes() {
     assert!(page.is_file());
     let report = fs::read(page.with_extension("json")).expect("the page has its data");
     let report: Value = serde_json::from_slice(&report).expect("it is JSON");
-    let [without, with] = [0, 1].map(|variant| report["runs"][variant]["counts"]["gone"].as_u64());
+    let [without, with] = [0, 1].map(|variant| report["runs"][variant]["metrics"]["lost"].as_u64());
     assert!(without == Some(0) && with > Some(0), "{without:?} and {with:?} records are gone");
 }
 
@@ -1064,4 +1064,38 @@ fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     for kind in ["copy-lost", "needed"] {
         assert!(statements.iter().any(|statement| statement["kind"] == kind), "{kind}");
     }
+}
+
+#[test]
+fn the_json_of_a_run_has_every_metric_for_each_part_and_one_spelling_of_its_own_keys() {
+    /// The keys below these are names of metrics, checks, settings, or parts of the scenario.
+    const NAMED: [&str; 7] =
+        ["metrics", "anomalies", "evidence", "settings", "variant", "used_bytes", "groups"];
+    fn check_keys(value: &serde_json::Value, parent: &str) {
+        for item in value.as_array().into_iter().flatten() {
+            check_keys(item, parent);
+        }
+        for (key, item) in value.as_object().into_iter().flatten() {
+            let is_snake = key.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '_'));
+            assert!(is_snake || NAMED.contains(&parent), "{key} in {parent}");
+            if key != "settings" {
+                check_keys(item, key);
+            }
+        }
+    }
+
+    let directory = crate::answers::directory_with("");
+    let names = "pipeline-in-three-zones static-crash-in-handover acknowledged-too-early";
+    let report = crate::answers::json(&format!("faultline run {names}"), &directory);
+    check_keys(&report, "");
+
+    let runs = report["runs"].as_array().unwrap();
+    let run = runs.iter().find(|run| run["scenario"] == "pipeline-in-three-zones").unwrap();
+    let names = |part: &serde_json::Value| {
+        Vec::from_iter(part["metrics"].as_object().unwrap().keys().cloned())
+    };
+    let (ledger, booking) = (&run["topics"]["ledger"], &run["groups"]["booking"]);
+    assert_eq!([names(ledger), names(booking)], [names(run), names(run)]);
+    assert_eq!([&ledger["metrics"]["sent"], &booking["metrics"]["processed"]], [900, 900]);
+    assert!(booking["metrics"]["sent"].is_null() && run["metrics"]["rto"].is_null());
 }

@@ -90,6 +90,7 @@ fn no_limit_is_met_by_a_time_that_had_not_ended_when_the_run_gave_up() {
         scenario.variants[0].expect = vec![faultline_scenario::Expectation {
             metric: "under-replicated".to_owned(),
             topic: None,
+            group: None,
             cluster: None,
             compare: faultline_scenario::Comparison::Lt,
             value: minutes * 60_000,

@@ -265,7 +265,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
             "offsets.topic.replication.factor",
             "offsets.topic.replication.factor=1",
         ),
-        ("hot-partition", Harm::Late, "sends had the key \"big-", "keys=1000"),
+        ("hot-partition", Harm::ProcessingDelay, "sends had the key \"big-", "keys=1000"),
         ("no-key-no-order", Harm::Overtaken, "without a common key", "keys=1"),
         ("slow-log-recovery", Harm::Failed, "began log recovery", "replication.factor=3"),
     ];

@@ -94,10 +94,10 @@ fn writes_that_stop_for_as_long_as_a_rack_is_down_fail_a_limit_above_all_timeout
         .replace("duration = \"20s\"", "")
         .replace("replicas\" = 2", "replicas\" = 3")
         .replace("racks = 1", "racks = 1, kinds = ['crash']")
-        .replace("lost = 0", "longest-write-outage = '< 90s'");
+        .replace("lost = 0", "write-outage = '< 90s'");
 
     let (_, tally) = fuzz(&text, 50);
-    assert_eq!(tally.found[0].failure.signature.rule.to_string(), "longest-write-outage");
+    assert_eq!(tally.found[0].failure.signature.rule.to_string(), "write-outage");
 }
 
 #[test]

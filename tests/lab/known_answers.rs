@@ -207,11 +207,11 @@ fn a_dead_member_leaves_its_partitions_unowned_for_its_session() {
             + &member("end = 'crash'\nend-at = '10s'", &session)
             + &member("start = '11s'", "");
         let report = run(&case, seed);
-        for metric in [Metric::Stalled, Metric::Late] {
+        for metric in [Metric::Stall, Metric::ProcessingDelay] {
             assert_near(&report, metric, seconds, 2, &case);
         }
         assert_eq!(report.metrics.get(Metric::Rebalances), Some(1), "{case}");
-        assert_near(&report, Metric::Unowned, seconds, 2, &case);
+        assert_near(&report, Metric::TotalUnowned, seconds, 2, &case);
     }
 }
 
@@ -227,9 +227,9 @@ fn each_record_that_is_retried_later_is_out_of_order() {
                  record = {record}\nfor = '10s'\n"
             );
         let report = run(&case, seed);
-        let metrics = [Metric::OutOfOrder, Metric::Reordered, Metric::Overtaken]
-            .map(|it| report.metrics.shown(it));
-        assert_eq!(metrics, if has_keys { [1, 1, 0] } else { [0, 0, 1] }, "{case}");
+        let metrics =
+            [report.metrics.shown(Metric::Reordered), report.metrics.total(Harm::Overtaken).amount];
+        assert_eq!(metrics, if has_keys { [1, 0] } else { [0, 1] }, "{case}");
     }
 }
 
@@ -284,7 +284,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
                 + &topic(1)
                 + &producer(records, 20, "")
                 + &member("", &format!(", 'client.rack' = '{rack}'"));
-            run(&case, seed).metrics.shown(Metric::ReadFromFollowers)
+            run(&case, seed).metrics.read_from_followers.unwrap()
         });
         assert_eq!(Vec::from_iter(itertools::sorted(counts)), [0, records, records]);
     }
@@ -379,7 +379,7 @@ fn the_marker_of_the_last_transaction_stays_as_lag() {
             + &topic(1)
             + &producer(30, 10, keys)
             + &member(after, committed);
-        assert_eq!(run(&case, 1).metrics.get(Metric::FinalLag), Some(lag), "{case}");
+        assert_eq!(run(&case, 1).metrics.final_lag, Some(lag), "{case}");
     }
 }
 

@@ -3,13 +3,14 @@
 //! A law has no list of exceptions. Where it would be too strong, its test states the condition.
 //! A failure prints the scenario file that breaks the law.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use faultline_fuzz::generate::service::{Service, Settings, services};
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{Limit, Observation};
-use faultline_report::{JudgedRun, Language, Metric, Verdict};
+use faultline_report::{JudgedRun, Language, Metric, Verdict, View};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Target, topology, with_overrides};
@@ -225,5 +226,83 @@ fn a_later_duration_changes_no_count_that_was_checked() {
             }
         }
         Finding::Holds
+    });
+}
+
+#[test]
+fn the_wait_of_a_run_is_the_worst_of_its_topics_or_groups_and_its_count_is_their_sum() {
+    check(BOTH, 12, |service| {
+        let metrics = judged(&service).metrics;
+        let topics = Vec::from_iter(metrics.topics.keys().map(|name| View::topic(name)));
+        let groups = Vec::from_iter(metrics.groups.iter().map(|name| View::Group(*name)));
+
+        // A percentile and a rate are computed again.
+        for metric in Metric::all().filter(|it| ![Metric::Latency, Metric::Throughput].contains(it))
+        {
+            let info = metric.info();
+            let parts = match (info.is_of_topics(), info.is_of_groups()) {
+                // Producers have these too, so the groups have only a part of them.
+                _ if matches!(metric, Metric::Reordered | Metric::FatalError | Metric::Hung) => {
+                    vec![&topics]
+                }
+                (true, true) => vec![&topics, &groups],
+                (true, false) => vec![&topics],
+                (false, true) => vec![&groups],
+                (false, false) => Vec::new(),
+            };
+
+            for views in parts {
+                let values = Vec::from_iter(views.iter().map(|view| metrics.get_in(*view, metric)));
+                let measured = values.iter().flatten().copied();
+                let whole = if metric == Metric::Recovery && values.contains(&None) {
+                    None
+                } else if (metric.is_time() && metric != Metric::TotalUnowned)
+                    || matches!(metric, Metric::Lag | Metric::CommittedLag)
+                {
+                    measured.max()
+                } else if matches!(metric, Metric::FatalError | Metric::Hung) {
+                    // A stage counts for both of its topics.
+                    let most = measured.max();
+                    if most > Some(0) { most.max(metrics.get(metric)) } else { most }
+                } else {
+                    measured.reduce(|one, other| one + other)
+                };
+                if whole != metrics.get(metric) {
+                    let how = format!("{metric:?} is {:?}, of {values:?}", metrics.get(metric));
+                    return Finding::Broken(service, how);
+                }
+            }
+        }
+        Finding::Holds
+    });
+}
+
+#[test]
+fn a_limit_just_below_a_measured_value_fails() {
+    check(BOTH, 12, |mut service| {
+        let outcome = outcome_of(&service.scenario());
+        let values = JudgedRun::with_metrics(&service.scenario(), 0, &outcome).metrics.values;
+
+        let mut limits: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (&(view, metric), &value) in values.iter().filter(|(_, value)| **value > 0) {
+            let key = match view {
+                View::Cluster(_) => "*".to_owned(),
+                View::Topic(topic) => format!("topic={topic}"),
+                View::Group(group) => format!("group={group}"),
+            };
+            let below = metric.info().format_value(value - 1);
+            limits.entry(key).or_default().push(format!("{} = '<= {below}'", metric.name()));
+        }
+        service.expect = limits
+            .iter()
+            .map(|(key, all)| format!("'{key}' = {{ {} }}", all.join(", ")))
+            .join("\n");
+
+        // Expectations change nothing in a run, so the same outcome serves.
+        let run = JudgedRun::with_metrics(&service.scenario(), 0, &outcome);
+        match run.conclusion.expectations.iter().find(|it| !it.has_failed()) {
+            Some(it) => Finding::Broken(service, format!("{} is {:?}", it.subject(), it.check)),
+            None => Finding::Holds,
+        }
     });
 }

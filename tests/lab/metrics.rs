@@ -117,7 +117,7 @@ fn an_outage_counts_however_a_send_meets_it() {
         assert!(
             (19_000..35_000).contains(&report.metrics.shown(Metric::WriteOutage)),
             "{keys}: {:?}",
-            report.metrics.pauses
+            report.metrics.get(Metric::WriteOutage)
         );
         assert_eq!(checked(&own(STEADY, keys), 1).metrics.shown(Metric::WriteOutage), 0, "{keys}");
     }
@@ -129,8 +129,8 @@ fn the_longest_outage_does_not_add_up_over_faults() {
     let producer = "records = 100\nrate = 1\nacks = 'all'";
     let metrics = checked(&own(producer, &format!("{OUTAGE}{second}")), 1).metrics;
 
-    assert!(metrics.shown(Metric::WriteOutage) > 58_000);
-    assert!((39_000..50_000).contains(&metrics.shown(Metric::LongestWriteOutage)));
+    assert!(metrics.shown(Metric::TotalWriteOutage) > 58_000);
+    assert!((39_000..50_000).contains(&metrics.shown(Metric::WriteOutage)));
 }
 
 #[test]
@@ -321,17 +321,15 @@ fn the_second_opinion_notices_each_count_that_is_one_too_high() {
     type Count = fn(&mut JudgedRun) -> &mut u64;
     let counts: [(&str, Count); 14] = [
         ("lost or unreadable", |report| &mut report.metrics.counts.lost_or_unreadable),
-        ("committed-lag", |report| {
-            report.metrics.groups.as_mut().unwrap().committed_lag.get_or_insert(0)
-        }),
-        ("final-lag", |report| report.metrics.groups.as_mut().unwrap().final_lag.get_or_insert(0)),
-        ("failed-commits", |report| &mut report.metrics.groups.as_mut().unwrap().failed_commits),
+        ("committed-lag", |report| metric(report, Metric::CommittedLag)),
+        ("final-lag", |report| report.metrics.final_lag.get_or_insert(0)),
+        ("failed-commits", |report| metric(report, Metric::FailedCommits)),
         ("lost or unreadable", |report| &mut report.metrics.counts.unreadable),
         ("unconfirmed", |report| &mut report.metrics.counts.unconfirmed),
         ("lag", |report| &mut report.metrics.consumers.partitions[0].lag),
         ("processed", |report| &mut report.metrics.group_counts.processed),
         ("reprocessed", |report| &mut report.metrics.group_counts.reprocessed),
-        ("repeated", |report| metric(report, Metric::Repeated)),
+        ("stall", |report| metric(report, Metric::Stall)),
         ("lost", |report| metric(report, Metric::Lost)),
         ("unprocessed", |report| metric(report, Metric::Unprocessed)),
         ("skipped", |report| &mut report.metrics.group_counts.skipped),
@@ -512,8 +510,14 @@ fn a_longer_run_changes_no_count() {
                 &parse("own", "", &format!("# A claim.\n{duration}\n{rest}")).unwrap(),
                 seed,
             );
-            [Metric::Lost, Metric::Skipped, Metric::Unprocessed, Metric::Repeated]
-                .map(|metric| report.metrics.get(metric))
+            [
+                Metric::Lost,
+                Metric::Skipped,
+                Metric::Unprocessed,
+                Metric::Duplicated,
+                Metric::Reprocessed,
+            ]
+            .map(|metric| report.metrics.get(metric))
         });
         assert_eq!(short, long, "seed {seed}:\n{rest}");
     }
@@ -530,7 +534,7 @@ fn a_source_that_is_down_has_records_to_write() {
             assert!(
                 report.metrics.get(metric).unwrap().abs_diff(seconds * 1_000) < 700,
                 "{metric:?}: {:?}",
-                report.metrics.pauses
+                report.metrics.get(Metric::WriteOutage)
             );
         }
     }

@@ -2,7 +2,7 @@
 
 use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::second_opinion;
-use faultline_report::{Causes, Factor, JudgedRun, Metric, answer};
+use faultline_report::{Causes, Factor, JudgedRun, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_testkit::sample;
@@ -76,7 +76,7 @@ fn a_group_with_members_cannot_be_reset() {
             .unwrap()
             .starts_with("UNKNOWN_MEMBER_ID: offsets can only be reset")
     );
-    assert_eq!(report.metrics.shown(Metric::Repeated), 0);
+    assert_eq!(report.metrics.repetitions_in(faultline_report::View::SOURCE), 0);
 }
 
 #[test]

@@ -271,7 +271,7 @@ fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
         with_group("partitions = 1", "acks = 'all'", "start = '100s', processing = '1s'", "");
     let experiment = report.experiment.as_ref().unwrap();
     assert!(
-        experiment.damage == Harm::Late && experiment.amount < 60_000,
+        experiment.damage == Harm::ProcessingDelay && experiment.amount < 60_000,
         "{:?}",
         all_tried(&report)
     );
@@ -288,7 +288,7 @@ fn a_later_refresh_of_metadata_is_no_remedy_for_keys_that_move() {
         "start = '12s', clients = 3, processing = '50ms'",
         fault,
     );
-    assert!(report.metric("out-of-order") > 0);
+    assert!(report.metric("reordered") > 0);
     let remedy = report.remedy.as_ref().filter(|it| it.tried.change.contains("metadata.max.age"));
     assert_eq!(remedy, None);
 }
@@ -411,7 +411,8 @@ fn a_paused_owner_is_not_told_as_busy() {
     let fault = "{ at = '8s', do = 'pause', target = 'client(consumer-1)', for = '60s' }";
     let report =
         with_group("partitions = 1", "acks = 'all'", "clients = 2, processing = '300ms'", fault);
-    let late = report.modes.iter().find(|it| it.harm == Harm::Late).expect("a record is late");
+    let late =
+        report.modes.iter().find(|it| it.harm == Harm::ProcessingDelay).expect("a record is late");
     assert_eq!(
         (late.mode, &late.story.as_ref().unwrap().root[..]),
         (Some(Mode::ClientPaused), &[1][..])

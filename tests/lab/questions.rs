@@ -246,7 +246,7 @@ fn misses_expectation(run: &JudgedRun) -> Option<String> {
 
 fn words_of(metric: &str) -> &'static [&'static str] {
     match metric {
-        "lost" | "sent-and-missing" => &["lost", "missing", "unconfirmed"],
+        "lost" => &["lost", "missing", "unconfirmed"],
         "skipped" => &["skipped"],
         "duplicated" => &["duplicated"],
         "reprocessed" => &["reprocessed"],
@@ -256,10 +256,10 @@ fn words_of(metric: &str) -> &'static [&'static str] {
         "exhausted" => &["out of deliveries"],
         "dead-lettered" => &["dead-lettered"],
         "failed" => &["failed", "unconfirmed", "not written"],
-        "out-of-order" | "reordered" => &["out of order"],
+        "reordered" => &["out of order"],
         "write-outage" => &["write outage"],
         "stall" => &["stall"],
-        "unowned" => &["unowned", "stalled", "behind"],
+        "total-unowned" => &["total-unowned", "stalled", "behind"],
         "latency" => &["latency", "write outage"],
         "read-delay" => &["read-delay"],
         "fatal-error" => &["fatal error"],
@@ -322,8 +322,8 @@ fn sends_that_timed_out_are_explained_and_get_no_all_clear() {
 fn a_final_lag_is_put_down_to_markers_only_if_all_was_processed() {
     for (end, is_done) in [("", true), ("end = 'stop'\nend-at = '5s'\n", false)] {
         let text = LAG_OF_ONE.replace("[expect]", &format!("{end}[expect]"));
-        let why = answer(&run(&text, 0), Language::English).cause.expect("both have a reason");
-        assert_eq!(why.contains("ends with a marker"), is_done, "{why}");
+        let told = human(&[run(&text, 0)], Look::plain(200), Detail::Brief);
+        assert_eq!(told.contains("marker"), is_done, "{told}");
     }
 }
 

@@ -172,7 +172,7 @@ fn writes_do_not_wait_for_the_registration_of_a_restarted_follower() {
         assert!(outcome.violations.is_empty(), "seed {seed}: {:?}", outcome.violations);
 
         // A server needs 2 s to start.
-        let pause_ms = JudgedRun::with_metrics(&scenario, 0, &outcome).metrics.pauses.longest_ms;
+        let pause_ms = JudgedRun::with_metrics(&scenario, 0, &outcome).metric("write-outage");
         assert!((2_000..4_500).contains(&pause_ms), "seed {seed}: {pause_ms} ms");
     }
 }
@@ -189,8 +189,7 @@ fn a_broker_stays_with_the_old_controller_until_a_request_fails() {
         let scenario = scenario(&text.replace("isolate", fault));
         for seed in sample(2, 0..20) {
             let outcome = run_one(&scenario, 0, seed, RunOptions::default());
-            let pause_ms =
-                JudgedRun::with_metrics(&scenario, 0, &outcome).metrics.pauses.longest_ms;
+            let pause_ms = JudgedRun::with_metrics(&scenario, 0, &outcome).metric("write-outage");
             assert!(expected_ms.contains(&pause_ms), "{fault}, seed {seed}: {pause_ms} ms");
         }
     }

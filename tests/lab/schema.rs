@@ -58,6 +58,7 @@ const BEYOND_A_SCHEMA: &[&str] = &[
     "idempotence_with_many_in_flight",
     "idempotence_without_acks_all",
     "latency_with_its_mean_below_its_minimum",
+    "limit_below_the_floor",
     "link_like_every_other",
     "loss_of_everything",
     "member_key_without_group",

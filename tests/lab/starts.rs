@@ -53,7 +53,7 @@ fn only_a_cold_group_misses_the_first_records() {
         assert_eq!(processed(&warm), 60, "{kind}");
         assert!(times(&warm, is_assignment).iter().all(|at| *at < 0), "{kind}");
         assert!(warm.started_at.as_millis() < 60_000, "{kind}");
-        assert_eq!(judged.metrics.shown(Metric::Unowned), 0, "{kind}");
+        assert_eq!(judged.metrics.shown(Metric::TotalUnowned), 0, "{kind}");
         assert!(judged.metrics.consumers.unjoined_members.is_empty(), "{kind}");
 
         let (_, cold) = run("", STEADY, &format!("{kind}\nclients = 3\nstart = '0s'"));

@@ -19,7 +19,8 @@ use faultline_trace::{Trace, TraceEvent, TraceKind};
 use faultline_world::Time;
 
 /// The metrics that are the length of one wait.
-const WAITS: [Metric; 5] = [
+const WAITS: [Metric; 6] = [
+    Metric::WriteOutage,
     Metric::Stall,
     Metric::Latency,
     Metric::CommitOutage,
@@ -28,15 +29,14 @@ const WAITS: [Metric; 5] = [
 ];
 
 /// Further metrics that have a witness, or that have none.
-const OTHERS: [Metric; 9] = [
+const OTHERS: [Metric; 8] = [
     Metric::Lost,
-    Metric::WriteOutage,
-    Metric::LongestWriteOutage,
+    Metric::Recovery,
     Metric::Lag,
     Metric::CommittedLag,
     Metric::FailedCommits,
     Metric::Rebalancing,
-    Metric::Unowned,
+    Metric::TotalUnowned,
     Metric::UnderReplicated,
 ];
 
@@ -44,8 +44,14 @@ const OTHERS: [Metric; 9] = [
 pub fn asked(scenario: &Scenario, outcome: &RunOutcome, metric: Metric) -> JudgedRun {
     let mut scenario = scenario.clone();
     let metric = metric.name().to_owned();
-    scenario.variants[0].expect =
-        vec![Expectation { metric, topic: None, cluster: None, compare: Comparison::Eq, value: 0 }];
+    scenario.variants[0].expect = vec![Expectation {
+        metric,
+        topic: None,
+        group: None,
+        cluster: None,
+        compare: Comparison::Eq,
+        value: 0,
+    }];
     JudgedRun::of(&scenario, 0, outcome)
 }
 

@@ -205,9 +205,10 @@ fn the_members_of_a_zone_return_with_it() {
     }
 
     // These two miss a limit, and that is no bug.
-    for (name, metric, seconds) in
-        [("zone-unowned", "unowned", 80..100), ("zone-join-waits", "processing-delay", 295..335)]
-    {
+    for (name, metric, seconds) in [
+        ("zone-unowned", "total-unowned", 80..100),
+        ("zone-join-waits", "processing-delay", 295..335),
+    ] {
         let (check, delay) = checked(&text_of(name), metric);
         assert_eq!(check, Check::Failed, "{name}");
         assert!(seconds.contains(&(delay / 1000)), "{name}: {delay}");
@@ -322,4 +323,45 @@ fn a_fault_that_the_duration_cuts_short_gets_a_note() {
         note_with("'300s'").unwrap(),
         "`duration` ended fault 1 after 55.0 s of its 300.0 s"
     );
+}
+
+#[test]
+fn a_stall_is_that_of_the_worst_partition_however_short_it_is() {
+    let (check, stall) = checked(&text_of("dead-member-stall"), "stall");
+    assert!(check == Check::Failed && stall > 280_000, "{stall}");
+
+    let (check, stall) = checked(&text_of("short-stall"), "stall");
+    assert!(check == Check::Failed && (14_000..16_000).contains(&stall), "{stall}");
+}
+
+#[test]
+fn the_delay_of_records_that_were_never_processed_meets_no_limit() {
+    let text = "# The only member crashes for good.
+        duration = '20s'
+        topic = [{ name = 't', replication-factor = 3 }]
+        workload = [
+            { kind = 'produce', topic = 't', acks = 'all', rate = 5 },
+            { kind = 'consume', topic = 't', group = 'g', end = 'crash', end-at = '5s' },
+        ]
+        expect.'*' = { processing-delay = '< 2m' }";
+    assert_eq!(checked(text, "processing-delay").0, Check::Unchecked(Obstacle::NeverEnded));
+}
+
+#[test]
+fn each_group_has_its_own_result_and_each_failure_its_own_why() {
+    let (run, _) = judged(&text_of("two-groups"));
+    let results =
+        Vec::from_iter(run.conclusion.expectations.iter().map(|it| (it.subject(), it.check)));
+    let expected = [
+        ("skipped in group early", Check::Failed),
+        ("reprocessed in group early", Check::Met),
+        ("skipped in group late", Check::Met),
+        ("reprocessed in group late", Check::Failed),
+        ("recovery in group late", Check::Failed),
+    ];
+    assert_eq!(results, expected.map(|(subject, check)| (subject.to_owned(), check)));
+
+    assert_eq!(run.first_story().unwrap().mode, Some(Mode::CommitBeforeProcessing));
+    let further = Vec::from_iter(run.further_stories.iter().map(|(index, _)| *index));
+    assert_eq!(further, [3, 4]);
 }

@@ -210,7 +210,7 @@ fn kafka_alone_decides_the_exit_code_of_a_change() {
 fn the_three_losses_fail_where_no_loss_is_expected() {
     for (_, file) in LOSSES {
         let (code, runs) = real_runs(file, "mine.toml");
-        assert!(code == 1 && runs[0]["counts"]["lost"].as_u64() > Some(0), "{runs:?}");
+        assert!(code == 1 && runs[0]["metrics"]["lost"].as_u64() > Some(0), "{runs:?}");
     }
 }
 
@@ -275,7 +275,7 @@ fn a_scenario_fails_on_the_release_that_has_its_bug() {
     let (faults, _) = shipped.split_once("[expect]").unwrap();
     let file = faults
         .replace(r#"defects = ["none", "rejoin-stays-fenced"]"#, "kafka = ['4.0', '4.4']")
-        + "[expect]\n'*' = { unowned = '< 40s' }\n";
+        + "[expect]\n'*' = { total-unowned = '< 40s' }\n";
     let result = |release| {
         let (code, real) = runs_on(&format!("kafka-{release}"), &file, "mine.toml");
         (code, real[0]["verdict"].clone(), has_same_outcome(&real[0]))

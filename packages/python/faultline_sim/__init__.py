@@ -90,10 +90,10 @@ class History:
     def assert_no_duplicates(self):
         """Fails if Kafka has a record twice, or a group processed one twice. A value that you send again is a new record."""
         __tracebackhide__ = True
-        self.expect("repeated=0")
+        self.expect("duplicated=0,reprocessed=0")
 
     def expect(self, metrics):
-        """Fails unless the whole file has these metrics, such as "lost=0,repeated<=5"."""
+        """Fails unless the whole file has these metrics, such as "lost=0,reprocessed<=5"."""
         __tracebackhide__ = True
         _run("check", self.path, "--expect", metrics)
 

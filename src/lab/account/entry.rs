@@ -5,7 +5,7 @@ use std::time::Duration;
 use faultline_judge::Ruling;
 use faultline_judge::check::Anomaly;
 use faultline_protocol::topic_of;
-use faultline_scenario::Side;
+use faultline_scenario::{Side, Variant, Workload};
 use faultline_timeline::commits::CommitOutage;
 use faultline_timeline::groups::Wait;
 use faultline_timeline::writes::Outage;
@@ -41,10 +41,8 @@ pub struct Scope {
 /// The part of a cluster in which some harm happened.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Place {
-    /// It counts for the cluster, and for no topic.
+    /// It counts for the cluster, and for the topics of a harmed machine.
     Cluster,
-    /// It was measured as if there were no other topic, so it does not count for the cluster.
-    Topic(Name),
     /// It counts for the partition's topic, and for the cluster.
     Partition(Name),
 }
@@ -59,11 +57,12 @@ pub enum Client {
     Program(Name),
 }
 
-/// The cluster or the topic that a metric is about.
+/// The cluster, the topic or the group that a metric is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum View {
     Cluster(Side),
     Topic(Name),
+    Group(Name),
 }
 
 /// How much was harmed.
@@ -152,9 +151,8 @@ pub enum Waiter {
     Send { value: u64, sent: usize, acked: usize },
     /// A member waited for its group to rebalance.
     Member,
-    /// A group finished no record, while one waited in this partition. See
-    /// [`Stall::is_long`](faultline_timeline::groups::Stall::is_long).
-    Group { partition: Name, is_long: bool },
+    /// A group finished no record of this partition.
+    Group { partition: Name },
     /// A record waited for a group.
     Record(Wait),
     /// A consumer did not get a record that was acknowledged.
@@ -213,6 +211,10 @@ impl Scope {
         Scope { place: Place::Partition(partition), ..Scope::CLUSTER }
     }
 
+    pub(crate) fn of_group_in(group: Name, partition: Name) -> Scope {
+        Scope::of_partition(partition).for_client(Client::Group(group))
+    }
+
     pub(crate) fn for_client(self, client: Client) -> Scope {
         Scope { client: Some(client), ..self }
     }
@@ -220,7 +222,7 @@ impl Scope {
     pub fn partition(self) -> Option<Name> {
         match self.place {
             Place::Partition(partition) => Some(partition),
-            Place::Cluster | Place::Topic(_) => None,
+            Place::Cluster => None,
         }
     }
 
@@ -238,14 +240,24 @@ impl Scope {
         }
     }
 
-    /// The clusters and topics whose metrics count it.
-    pub(crate) fn views(self) -> Vec<View> {
-        let cluster = View::Cluster(self.cluster);
-        let mut views = match self.place {
-            Place::Cluster => vec![cluster],
-            Place::Topic(topic) => vec![View::Topic(topic)],
-            Place::Partition(partition) => vec![cluster, View::topic(topic_of(&partition))],
-        };
+    /// The clusters, topics and groups whose metrics count it.
+    pub(crate) fn views(self, variant: &Variant) -> Vec<View> {
+        let mut views = vec![View::Cluster(self.cluster)];
+        if self.cluster == Side::Target {
+            return views;
+        }
+
+        let machine = self.machine();
+        let workload = machine.and_then(|it| variant.workloads.iter().find(|own| *own.name == *it));
+        if let Some(partition) = self.partition() {
+            views.push(View::topic(topic_of(&partition)));
+        } else if let Some(workload) = workload {
+            let topics = variant.topics.iter().filter(|topic| workload.has_topic(&topic.name));
+            views.extend(topics.map(|topic| View::topic(&topic.name)));
+        }
+
+        let membership = workload.and_then(Workload::membership);
+        views.extend(self.group().or(membership.map(|it| Name::of(&it.group))).map(View::Group));
         if self.outlasts_failover {
             views.push(View::TARGET);
         }
@@ -260,6 +272,10 @@ impl View {
 
     pub fn topic(name: &str) -> View {
         View::Topic(Name::of(name))
+    }
+
+    pub fn group(name: &str) -> View {
+        View::Group(Name::of(name))
     }
 }
 

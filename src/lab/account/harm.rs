@@ -32,7 +32,7 @@ impl Bound {
 
 macro_rules! harms {
     ($($name:ident)*) => {
-        /// A kind of harm. Each is defined and measured by the [`Metric`] of the same name, and is
+        /// A kind of harm. Most are defined and measured by the [`Metric`] of the same name, and are
         /// serialized as that name. [`Harm::ORDER`] ranks them in an answer.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Harm {
@@ -40,6 +40,13 @@ macro_rules! harms {
             /// [severity](faultline_judge::Ruling::severity).
             Rule(Damage, Option<Class>),
             $($name,)*
+            /// Records without a certain outcome that their application treats as written, and
+            /// that are missing. Only a story tells them apart from other lost records.
+            SentAndMissing,
+            /// The failed sends that timed out or never ended.
+            Unconfirmed,
+            /// Records that a group processed after a later one with another key, or none.
+            Overtaken,
             /// Records that are in the log, although their producers waited in vain.
             WrittenUnacknowledged,
             /// A metric is beyond its bound. This kind has no entries, and so no failure mode.
@@ -50,7 +57,11 @@ macro_rules! harms {
             /// The metric that measures it. `None` if an expectation cannot name it as one.
             pub fn metric(self) -> Option<Metric> {
                 match self {
-                    Harm::Rule(..) | Harm::WrittenUnacknowledged => None,
+                    Harm::Rule(..)
+                    | Harm::SentAndMissing
+                    | Harm::Unconfirmed
+                    | Harm::Overtaken
+                    | Harm::WrittenUnacknowledged => None,
                     Harm::Beyond(bound) => Some(bound.metric),
                     $(Harm::$name => Some(Metric::$name)),*
                 }
@@ -60,11 +71,9 @@ macro_rules! harms {
             pub fn of(metric: Metric) -> Option<Harm> {
                 match metric {
                     $(Metric::$name => Some(Harm::$name),)*
-                    Metric::OutOfOrder => Some(Harm::Reordered),
-                    Metric::LongestWriteOutage => Some(Harm::WriteOutage),
-                    Metric::Stalled => Some(Harm::Stall),
-                    Metric::Lag | Metric::ProcessingDelay => Some(Harm::Late),
+                    Metric::Lag | Metric::Recovery => Some(Harm::ProcessingDelay),
                     Metric::FailedCommits => Some(Harm::CommitOutage),
+                    Metric::TotalWriteOutage => Some(Harm::WriteOutage),
                     Metric::Rpo => Some(Harm::MirrorMissing),
                     _ => None,
                 }
@@ -74,10 +83,9 @@ macro_rules! harms {
 }
 
 harms! {
-    Lost UnreadableRecords SentAndMissing MirrorMissing Skipped Unprocessed Duplicated Reprocessed
-    DeadLettered MirrorAborted MirrorExtra MirrorDuplicated Failed Unconfirmed Aborted Reordered
-    Overtaken Deleted Compacted WriteOutage Stall Late CommitOutage Rto Exhausted FatalError Hung
-    ReadDelay
+    Lost UnreadableRecords MirrorMissing Skipped Unprocessed Duplicated Reprocessed DeadLettered
+    MirrorAborted MirrorExtra MirrorDuplicated Failed Aborted Reordered Deleted Compacted
+    WriteOutage Stall ProcessingDelay CommitOutage Rto Exhausted FatalError Hung ReadDelay
 }
 
 impl Harm {
@@ -103,7 +111,7 @@ impl Harm {
             &[Deleted],
             &[Failed],
             &[Aborted],
-            &[WriteOutage, Stall, Late, ReadDelay],
+            &[WriteOutage, Stall, ProcessingDelay, ReadDelay],
             &[CommitOutage],
             &[Duplicated],
             &[Reprocessed],
@@ -132,7 +140,7 @@ impl Harm {
             Reordered,
             WriteOutage,
             Stall,
-            Late,
+            ProcessingDelay,
         ]
     };
 
@@ -144,6 +152,9 @@ impl Harm {
         match self {
             Harm::Rule(rule, _) => rule.name(),
             Harm::UnreadableRecords => "unreadable",
+            Harm::SentAndMissing => "sent-and-missing",
+            Harm::Unconfirmed => "unconfirmed",
+            Harm::Overtaken => "overtaken",
             Harm::WrittenUnacknowledged => "written-unacknowledged",
             _ => self.metric().expect("all other kinds have a metric").name(),
         }
@@ -185,7 +196,7 @@ impl Harm {
         if let Beyond(bound) = self {
             return bound.metric.is_time();
         }
-        matches!(self, WriteOutage | Stall | Late | CommitOutage | Rto | ReadDelay)
+        matches!(self, WriteOutage | Stall | ProcessingDelay | CommitOutage | Rto | ReadDelay)
     }
 
     /// Its name in statements. A loss has one name there, whichever check has found it.

@@ -35,9 +35,7 @@ pub use entry::{
 };
 pub use harm::{Bound, Harm};
 pub use list::ProgramWork;
-pub use metrics::{
-    Counts, GroupCounts, LostRecord, Metrics, Outages, Topic, Total, produce_latency,
-};
+pub use metrics::{Counts, GroupCounts, LostRecord, Metrics, Topic, Total, produce_latency};
 pub use witness::Witness;
 
 use crate::list::List;
@@ -122,10 +120,15 @@ impl<'a> Account<'a> {
         self.counted_in(view, kind)
     }
 
-    /// The entries that make up the total of a kind in a chosen cluster or topic.
+    /// Whether the metrics of a view count what happens in a scope.
+    pub fn is_in(&self, view: View, scope: Scope) -> bool {
+        scope.views(self.variant).contains(&view)
+    }
+
+    /// The entries that make up the total of a kind in a chosen cluster, topic or group.
     pub fn counted_in(&self, view: View, kind: Harm) -> Vec<&Harmed> {
         let entries = self.entries.iter().filter(|entry| {
-            kind.includes(entry.kind) && entry.is_harmful && entry.scope.views().contains(&view)
+            kind.includes(entry.kind) && entry.is_harmful && self.is_in(view, entry.scope)
         });
         if kind.is_time() {
             entries.max_by_key(|entry| entry.amount()).into_iter().collect()

@@ -10,16 +10,15 @@ use faultline_protocol::topic_of;
 use faultline_timeline::Metric;
 use faultline_timeline::groups::{Reading, Wait};
 use faultline_trace::{Awaited, TraceKind};
-use faultline_world::name::Name;
 
-use crate::list::{scope_of_reading, without_overlap};
-use crate::{Absence, Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
+use crate::list::{joined, scope_of_reading};
+use crate::{Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
 /// The metrics that are the length of their witness. Only a record that was never processed has
 /// another one as its witness: the first unprocessed record of its partition.
-pub(crate) const WAITS: [Metric; 6] = {
+pub(crate) const WAITS: [Metric; 5] = {
     use Metric::*;
-    [WriteOutage, LongestWriteOutage, Stall, ReadDelay, CommitOutage, ProcessingDelay]
+    [WriteOutage, Stall, ReadDelay, CommitOutage, ProcessingDelay]
 };
 
 /// What gave a metric its value.
@@ -28,7 +27,8 @@ pub enum Witness {
     /// The [counted](Account::counted) entries of this kind.
     Listed(Harm),
     /// A wait that the account does not count, because it is short or because another is longer.
-    Wait(Box<Harmed>),
+    /// It can also be the records of one group, if other groups have such harm too.
+    Entry(Box<Harmed>),
 }
 
 impl Account<'_> {
@@ -39,30 +39,28 @@ impl Account<'_> {
         let wait = match metric {
             _ if view == View::TARGET => return self.first_listed(counted.as_slice()),
             _ if WAITS.contains(&metric) => self.wait_of(view, metric),
-            Stalled => self.wait_of(view, Stall),
-            FailedCommits => self.outage_with_failed_commits(),
+            FailedCommits => self.outage_with_failed_commits(view),
+            TotalWriteOutage => self.all_outages(view),
             Latency => self.slow_send(view),
             Lag => self.wait_at_highest_lag(view),
-            CommittedLag => self.wait_at_highest_committed_lag(),
-            Rebalancing => self.longest_rebalance(),
-            Unowned => self.longest_unowned(),
+            Recovery => self.wait_at_highest_lag(self.last_to_recover(view)?),
+            CommittedLag => self.wait_at_highest_committed_lag(view),
+            Rebalancing => self.longest_rebalance(view),
+            TotalUnowned => self.longest_unowned(view),
             Unknown => return self.most_records(view, is_unknown),
-            SentAndMissing => return self.most_records(view, is_sent_and_missing),
-            FinalLag => return self.first_listed(&[Harm::Unprocessed]),
-            Overtaken => return self.first_listed(&[Harm::Overtaken]),
+            _ if let View::Group(_) = view => return self.witness_in_group(view, counted?),
             _ => return self.first_listed(counted.as_slice()),
         }?;
 
         match self.counted(wait.kind)[..] {
             [only] if is_same_wait(only, &wait) => Some(Witness::Listed(wait.kind)),
-            _ => Some(Witness::Wait(Box::new(wait))),
+            _ => Some(Witness::Entry(Box::new(wait))),
         }
     }
 
     /// The wait whose length is one of the [`WAITS`].
     pub(crate) fn wait_of(&self, view: View, metric: Metric) -> Option<Harmed> {
         match metric {
-            Metric::LongestWriteOutage => self.longest_outage(view),
             Metric::ProcessingDelay => self.most_delayed_record(view),
             _ => self.longest_entry(view, Harm::of(metric)?),
         }
@@ -80,13 +78,28 @@ impl Account<'_> {
         })
     }
 
+    /// The largest entry of a group, unless the group has all harm of that kind.
+    fn witness_in_group(&self, view: View, kind: Harm) -> Option<Witness> {
+        let all = self.counted(kind);
+        if !all.is_empty() && all.iter().all(|entry| self.is_in(view, entry.scope)) {
+            return Some(Witness::Listed(kind));
+        }
+        Some(Witness::Entry(Box::new(self.longest_entry(view, kind)?)))
+    }
+
+    fn last_to_recover(&self, view: View) -> Option<View> {
+        let groups = self.consumers.groups.iter();
+        let own = groups.filter(|lag| view == View::SOURCE || view == View::Group(lag.group));
+        Some(View::Group(own.max_by_key(|lag| lag.recovery)?.group))
+    }
+
     fn first_listed(&self, kinds: &[Harm]) -> Option<Witness> {
         let is_present = |kind: &&Harm| self.counted(**kind).iter().any(|it| it.amount() > 0);
         kinds.iter().find(is_present).copied().map(Witness::Listed)
     }
 
     fn entries_in(&self, view: View) -> impl Iterator<Item = &Harmed> {
-        self.entries.iter().filter(move |entry| entry.scope.views().contains(&view))
+        self.entries.iter().filter(move |entry| self.is_in(view, entry.scope))
     }
 
     /// The kind of the entry that has most of the records which a metric counts.
@@ -103,36 +116,30 @@ impl Account<'_> {
         entries.max_by_key(|entry| entry.amount()).cloned()
     }
 
-    fn longest_outage(&self, view: View) -> Option<Harmed> {
-        let timeline = &self.outcome.timeline;
-        let outages = timeline.write_outages().concat().into_iter();
-        let own = outages.filter(|it| Scope::of_partition(it.partition).views().contains(&view));
-        let longest = own.max_by_key(|outage| outage.length())?;
-
-        // Several producers may have shared it.
-        let mut parts = timeline.outages_of_producers().concat();
-        parts.retain(|it| {
-            it.partition == longest.partition
-                && longest.from <= it.from
-                && it.until <= longest.until
+    /// All write outages of the partition in which they add up to most.
+    pub(crate) fn all_outages(&self, view: View) -> Option<Harmed> {
+        let entries = self.outcome.timeline.outages_of_producers().into_iter().map(|outages| {
+            let extent = Extent::Waits(joined(&outages).concat());
+            Harmed {
+                extent,
+                ..Harmed::new(Harm::WriteOutage, Scope::of_partition(outages[0].partition))
+            }
         });
-        let extent = Extent::Waits(without_overlap(&parts));
-        let scope = Scope::of_partition(longest.partition);
-        Some(Harmed { extent, ..Harmed::new(Harm::WriteOutage, scope) })
+        entries.filter(|entry| self.is_in(view, entry.scope)).max_by_key(Harmed::amount)
     }
 
-    fn outage_with_failed_commits(&self) -> Option<Harmed> {
-        if self.outcome.timeline.commit_outage()?.failed_commits == 0 {
-            return None;
-        }
-        self.longest_entry(View::SOURCE, Harm::CommitOutage)
+    fn outage_with_failed_commits(&self, view: View) -> Option<Harmed> {
+        let longest = self.longest_entry(view, Harm::CommitOutage)?;
+        let Extent::Waits(waits) = &longest.extent else { return None };
+        let has_errors = matches!(waits[..], [(_, Waiter::Commit(it))] if it.failed_commits > 0);
+        if has_errors { Some(longest) } else { None }
     }
 
     /// The send whose latency is the 99th percentile.
     fn slow_send(&self, view: View) -> Option<Harmed> {
         let timeline = &self.outcome.timeline;
         let mut sends = Vec::from_iter(timeline.latencies());
-        sends.retain(|send| is_in(view, &send.partition));
+        sends.retain(|send| view == View::SOURCE || view == View::topic(topic_of(&send.partition)));
 
         let rank = (sends.len() * 99).div_ceil(100).checked_sub(1)?;
         let (_, send, _) = sends.select_nth_unstable_by_key(rank, |it| (it.took, it.acked_at));
@@ -149,12 +156,15 @@ impl Account<'_> {
     }
 
     pub(crate) fn readings_in(&self, view: View) -> impl DoubleEndedIterator<Item = &Reading> {
-        self.consumers.partitions.iter().filter(move |reading| is_in(view, &reading.partition))
+        self.consumers
+            .partitions
+            .iter()
+            .filter(move |reading| self.is_in(view, scope_of_reading(reading)))
     }
 
     fn most_delayed_record(&self, view: View) -> Option<Harmed> {
         let reading = self.readings_in(view).rev().max_by_key(|it| it.processing_delay_ms)?;
-        witness_of_reading(reading, reading.most_delayed)
+        witness_of_reading(reading, reading.delay())
     }
 
     fn wait_at_highest_lag(&self, view: View) -> Option<Harmed> {
@@ -163,8 +173,10 @@ impl Account<'_> {
     }
 
     /// The wait that fills most of the time from a partition's last commit until its highest lag.
-    fn wait_at_highest_committed_lag(&self) -> Option<Harmed> {
-        let peak = self.outcome.timeline.highest_committed_lag()?;
+    fn wait_at_highest_committed_lag(&self, view: View) -> Option<Harmed> {
+        let mut peaks = self.outcome.timeline.highest_committed_lags();
+        peaks.retain(|it| self.is_in(view, Scope::of_group_in(it.group, it.partition)));
+        let peak = peaks.into_iter().rev().max_by_key(|it| it.lag)?;
         let growth = Period { from: peak.since, until: peak.at };
 
         let mut waits = Vec::new();
@@ -173,8 +185,7 @@ impl Account<'_> {
                 waits.extend(waits_of(reading));
             }
         }
-        if let Some(outage) = self.longest_entry(View::SOURCE, Harm::CommitOutage)
-            && outage.scope.machine().and_then(|member| self.group_of(member)) == Some(peak.group)
+        if let Some(outage) = self.longest_entry(View::Group(peak.group), Harm::CommitOutage)
             && let Extent::Waits(periods) = &outage.extent
         {
             waits.push((periods[0].0, outage));
@@ -185,12 +196,7 @@ impl Account<'_> {
         overlaps.max_by_key(|(overlap, _)| overlap.length()).map(|(_, entry)| entry)
     }
 
-    fn group_of(&self, member: Name) -> Option<Name> {
-        let workload = self.variant.workloads.iter().find(|it| *it.name() == *member)?;
-        Some(Name::of(&workload.membership()?.group))
-    }
-
-    fn longest_rebalance(&self) -> Option<Harmed> {
+    fn longest_rebalance(&self, view: View) -> Option<Harmed> {
         let mut waits = Vec::new();
         for event in self.outcome.trace.iter().filter(|event| event.at > self.outcome.started_at) {
             if let TraceKind::Waited { awaited: Awaited::Rebalance, since, .. } = event.what {
@@ -199,33 +205,32 @@ impl Account<'_> {
             }
         }
 
+        let scope_of = |member| Scope::CLUSTER.for_client(Client::Machine(member));
+        waits.retain(|(member, _)| self.is_in(view, scope_of(*member)));
         let (member, period) = waits.into_iter().max_by_key(|(_, period)| period.length())?;
-        let scope = Scope::CLUSTER.for_client(Client::Machine(member));
-        Some(wait_entry(Harm::Stall, scope, period, Waiter::Member))
+        Some(wait_entry(Harm::Stall, scope_of(member), period, Waiter::Member))
     }
 
-    fn longest_unowned(&self) -> Option<Harmed> {
-        let (group, partition, times) = self.outcome.timeline.longest_unowned()?;
-        let scope = Scope::of_partition(partition).for_client(Client::Group(group));
-        let period = Period { from: times.start, until: times.end };
-        Some(wait_entry(Harm::Stall, scope, period, Waiter::Group { partition, is_long: false }))
+    fn longest_unowned(&self, view: View) -> Option<Harmed> {
+        let mut entries = Vec::new();
+        for group in &self.outcome.groups {
+            for (partition, all) in &group.unowned {
+                let Some(times) = all.iter().max_by_key(|it| it.end.since(it.start)) else {
+                    continue;
+                };
+                let scope = Scope::of_group_in(group.group, *partition);
+                let period = Period { from: times.start, until: times.end };
+                let waiter = Waiter::Group { partition: *partition };
+                entries.push(wait_entry(Harm::Stall, scope, period, waiter));
+            }
+        }
+        entries.retain(|entry| self.is_in(view, entry.scope));
+        entries.into_iter().max_by_key(Harmed::amount)
     }
-}
-
-fn is_in(view: View, partition: &str) -> bool {
-    view == View::SOURCE || view == View::topic(topic_of(partition))
 }
 
 fn is_unknown(_: Harm, symptom: Symptom) -> bool {
     matches!(symptom, Symptom::Unconfirmed)
-}
-
-fn is_sent_and_missing(kind: Harm, symptom: Symptom) -> bool {
-    matches!(
-        (kind, symptom),
-        (Harm::Lost, Symptom::Missing(Absence { acked_at: None, .. }))
-            | (Harm::Failed, Symptom::Unconfirmed)
-    )
 }
 
 fn wait_entry(kind: Harm, scope: Scope, period: Period, waiter: Waiter) -> Harmed {
@@ -243,7 +248,7 @@ fn waits_of(reading: &Reading) -> impl Iterator<Item = (Period, Harmed)> {
         waits.push((period_of(first), Harmed { extent, ..Harmed::new(Harm::Unprocessed, scope) }));
     }
     if let Some(wait) = reading.longest.filter(|wait| wait.lasted > Duration::ZERO) {
-        let entry = wait_entry(Harm::Late, scope, period_of(wait), Waiter::Record(wait));
+        let entry = wait_entry(Harm::ProcessingDelay, scope, period_of(wait), Waiter::Record(wait));
         waits.push((period_of(wait), entry));
     }
     waits.into_iter()
@@ -251,15 +256,17 @@ fn waits_of(reading: &Reading) -> impl Iterator<Item = (Period, Harmed)> {
 
 /// The entry of a `processed` record's wait. Without one, it is that of the unprocessed records.
 fn witness_of_reading(reading: &Reading, processed: Option<Wait>) -> Option<Harmed> {
-    let Some(own) = processed else {
+    let Some(wait) = processed else {
         let mut entries = waits_of(reading).map(|(_, entry)| entry);
         return entries.find(|entry| entry.kind == Harm::Unprocessed);
     };
 
-    // Within a millisecond, no metric can tell two records apart.
-    let is_same = |longest: &Wait| longest.lasted.as_millis() == own.lasted.as_millis();
-    let wait = reading.longest.filter(is_same).unwrap_or(own);
-    Some(wait_entry(Harm::Late, scope_of_reading(reading), period_of(wait), Waiter::Record(wait)))
+    Some(wait_entry(
+        Harm::ProcessingDelay,
+        scope_of_reading(reading),
+        period_of(wait),
+        Waiter::Record(wait),
+    ))
 }
 
 pub(crate) fn period_of(wait: Wait) -> Period {

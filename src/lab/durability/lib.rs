@@ -37,7 +37,7 @@ pub use defect::Loss;
 use faultline_explore::{Explored, Options, Outcome, Space};
 use faultline_fuzz::load::rate;
 use faultline_judge::RunOutcome;
-use faultline_report::{Outages, median};
+use faultline_report::median;
 use faultline_runner::table::{self, Pool, Runs};
 use faultline_scenario::{
     ProduceLoad, Rate, Role, Scenario, ScenarioError, Topic, Variant, Workload,
@@ -166,7 +166,7 @@ impl Run {
             lost_ms: (lost as f64 * 1e3 / rate(&scenario.variants[0])).round() as u64,
             loses_all: lost > 0 && oldest.is_some_and(|record| !record.is_read_back),
             is_bug: loss.is_some_and(|ruling| ruling.is_bug()),
-            outage_ms: Outages::of(&outcome.timeline).longest_ms,
+            outage_ms: outcome.timeline.longest_write_outage().as_millis() as u64,
         }
     }
 }

@@ -113,7 +113,7 @@ impl Plan {
                 setting: SETTINGS[setting].name.to_owned(),
                 records_per_second: rate(variant).round() as u64,
                 median_ms: produce_latency(&outcome).map(|latency| latency.p50),
-                throughput: outcome.timeline.throughput(),
+                throughput: outcome.timeline.throughput(|_| true),
                 is_borne,
                 is_own: self.has_own_load && percent == 100,
             });

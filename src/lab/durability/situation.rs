@@ -195,6 +195,7 @@ fn no_loss() -> Expectation {
     Expectation {
         metric: Metric::Lost.name().to_owned(),
         topic: None,
+        group: None,
         cluster: None,
         compare: Comparison::Eq,
         value: 0,

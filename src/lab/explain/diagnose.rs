@@ -173,7 +173,7 @@ fn join<'r, 'a>(parts: impl IntoIterator<Item = Diagnosis<'r, 'a>>) -> Vec<Diagn
 /// not show those.
 fn needs_coordinator(harm: Harm) -> bool {
     use Harm::*;
-    matches!(harm, Stall | Late | CommitOutage | Unprocessed | Reprocessed | ReadDelay)
+    matches!(harm, Stall | ProcessingDelay | CommitOutage | Unprocessed | Reprocessed | ReadDelay)
 }
 
 /// Gives each case of a failed check its own mode. If all have that of the check's worst story,

@@ -57,7 +57,7 @@ pub fn explain(
         Wanted::First | Wanted::All | Wanted::Transaction { .. } => None,
     };
     let account = Account::of(variant, outcome, Servers::Model);
-    let trace = events_of_stories(&account, |_| true, None, asked_partition);
+    let trace = events_of_stories(&account, |_| true, &[], asked_partition);
     let run = Run::of(&account, &trace);
 
     match wanted {
@@ -105,7 +105,7 @@ const STORY_ORDER: &[Harm] = {
         Reprocessed,
         Unprocessed,
         Stall,
-        Late,
+        ProcessingDelay,
         WriteOutage,
         Overtaken,
         CommitOutage,
@@ -176,7 +176,7 @@ impl Run<'_> {
         let mut story = largest.tell()?;
         story.kind = name.name();
         story.harm = Some(name);
-        if part_ms < whole_ms {
+        if wait.kind.is_time() && part_ms < whole_ms {
             story.share = Some(WaitShare { part_ms, whole_ms });
         }
         Some(story)

@@ -14,12 +14,12 @@ use faultline_world::name::Name;
 use crate::Harm;
 use crate::waiting::siblings;
 
-/// At least the events that explain these `kinds` of harm and the failed checks, the wait `also`,
+/// At least the events that explain these `kinds` of harm and the failed checks, the entries `also`,
 /// and the `asked` partition.
 pub fn events_of_stories(
     account: &Account<'_>,
     kinds: impl Fn(Harm) -> bool,
-    also: Option<&Harmed>,
+    also: &[&Harmed],
     asked: Option<Name>,
 ) -> Arc<Trace> {
     let outcome = account.outcome;
@@ -28,7 +28,10 @@ pub fn events_of_stories(
     }
 
     let mut partitions = harmed_partitions(account, kinds);
-    partitions.extend(also.into_iter().flat_map(partitions_of_waits).chain(asked));
+    for entry in also {
+        partitions.extend(partitions_of_waits(entry).into_iter().chain(entry.scope.partition()));
+    }
+    partitions.extend(asked);
 
     // The wait of a transaction, a mirror or a user's program can depend on any partition.
     let variant = account.variant;

@@ -19,11 +19,11 @@ pub(crate) struct UsualMisses {
 impl UsualMisses {
     pub fn of(plain: &RunOutcome) -> UsualMisses {
         let mut misses = UsualMisses::default();
-        if plain.groups.is_none() {
+        if plain.groups.is_empty() {
             return misses;
         }
 
-        for reading in plain.timeline.consumers(&[]).partitions {
+        for reading in plain.timeline.consumers(&[], None).partitions {
             if reading.jumped > 0 {
                 misses.late.insert(reading.group.clone());
             }

@@ -291,7 +291,7 @@ impl Space {
                 "crashes of the clients that the file itself ends",
             ),
             (
-                self.plain.groups.is_some(),
+                !self.plain.groups.is_empty(),
                 "records that a group never reaches, because it stalls or retention is faster",
             ),
             (

@@ -24,14 +24,13 @@ const OUTLASTED_MAX: Duration = Duration::from_secs(600);
 pub const PACE: u64 = 10;
 
 /// These metrics grow with the load, whatever the faults are.
-const TOTALS: [Metric; 7] = [
+const TOTALS: [Metric; 6] = [
     Metric::Sent,
     Metric::Acked,
     Metric::Aborted,
     Metric::Read,
     Metric::Processed,
     Metric::Compacted,
-    Metric::ReadFromFollowers,
 ];
 
 /// The way from a large scenario to the copy on which it is searched, and back.
@@ -106,9 +105,18 @@ pub(crate) fn may_be_held_up(client: &Workload, variant: &Variant) -> bool {
     use Metric::*;
 
     let waits: &[Metric] = if client.load().is_some() {
-        &[WriteOutage, LongestWriteOutage, Latency, ProcessingDelay, Failed, Throughput]
+        &[WriteOutage, TotalWriteOutage, Latency, ProcessingDelay, Failed, Throughput]
     } else {
-        &[Stall, Stalled, ReadDelay, ProcessingDelay, Lag, CommittedLag, CommitOutage, Unowned]
+        &[
+            Stall,
+            Recovery,
+            ReadDelay,
+            ProcessingDelay,
+            Lag,
+            CommittedLag,
+            CommitOutage,
+            TotalUnowned,
+        ]
     };
     let is_limited =
         variant.expect.iter().any(|it| waits.iter().any(|wait| wait.name() == it.metric));

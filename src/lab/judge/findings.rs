@@ -14,7 +14,7 @@ use crate::{Allowance, Cause, Class, Damage, Judge, RunOutcome, Violation};
 
 /// The judge's decision on one case of damage.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Ruling {
     /// The settings allow it, or the operator caused it.
     Expected(Allowance),

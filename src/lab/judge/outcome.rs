@@ -67,7 +67,7 @@ pub struct RunOutcome {
     /// The state of the cluster after the last event, with all suspensions.
     pub state: Arc<ClusterState>,
     /// The totals of all consumer groups, or `None` if there are no groups.
-    pub groups: Option<GroupMetrics>,
+    pub groups: Vec<GroupMetrics>,
     pub digest: u64,
     /// The start of the workloads, from which a scenario's times count.
     pub started_at: Time,

@@ -19,7 +19,7 @@ pub fn is_seen_on_kafka(name: &str) -> bool {
             rule.is_seen_on_kafka() && ![Rule::StuckTransaction, Rule::UndueError].contains(&rule)
         }),
         Some(MetricKind::Count | MetricKind::Millis) => {
-            !["committed-lag", "final-lag", "rebalancing"].contains(&name)
+            !["committed-lag", "rebalancing"].contains(&name)
         }
         Some(MetricKind::Anomaly) | None => true,
     }

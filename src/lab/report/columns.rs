@@ -114,7 +114,7 @@ pub(crate) fn topic_harm(run: &JudgedRun, topic: &str) -> [u64; 6] {
         metrics.topics[topic].counts.lost_or_unreadable,
         metrics.shown_in(view, Metric::Skipped),
         metrics.shown_in(view, Metric::Unprocessed),
-        metrics.shown_in(view, Metric::Repeated),
+        metrics.repetitions_in(view),
         metrics.shown_in(view, Metric::Failed),
         metrics.shown_in(view, Metric::WriteOutage),
     ]
@@ -190,15 +190,15 @@ const COLUMNS: &[Column] = {
                 "write-outage",
                 Table,
                 |run| run.metrics.shown(Metric::WriteOutage),
-                "the waits above 1 s from a wish to send to the next acknowledgement, added up \
-                 for the worst partition",
+                "the longest wait in a partition from a wish to send to the next acknowledgement, \
+                 if it is above 1 s",
             )
         },
         time(
             "stall",
             Table,
             |run| run.metrics.shown(Metric::Stall),
-            "the longest time in which a group had records waiting and finished none",
+            "the longest time in which a group had records waiting in a partition and finished none",
         ),
         time(
             "latency",
@@ -241,12 +241,6 @@ const COLUMNS: &[Column] = {
             Beside,
             |run| run.metrics.counts.written_unacknowledged,
             "records that are in the log, although their send timed out or never ended",
-        ),
-        harm(
-            "missing",
-            Part,
-            |run| run.metrics.counts.sent_and_missing,
-            "records without a certain outcome that are not in the log",
         ),
         harm(
             "aborted",
@@ -300,15 +294,6 @@ const COLUMNS: &[Column] = {
             )
         },
         Column {
-            title: "as the committed lag at the end",
-            ..harm(
-                "final-lag",
-                Beside,
-                |run| run.metrics.shown(Metric::FinalLag),
-                "the lag that kafka-consumer-groups.sh shows at the end, with markers",
-            )
-        },
-        Column {
             title: "failed commits",
             ..count(
                 "failed-commits",
@@ -321,7 +306,7 @@ const COLUMNS: &[Column] = {
             "rebalancing",
             Beside,
             |run| run.metrics.shown(Metric::Rebalancing),
-            "the time in which some member of a group waited for a rebalance to end",
+            "the longest time in which some member of a group waited for a rebalance to end",
         ),
         Column {
             title: "processing delay",
@@ -339,17 +324,10 @@ const COLUMNS: &[Column] = {
             "records that a group processed again",
         ),
         harm(
-            "out of order",
+            "reordered",
             Beside,
-            |run| run.metrics.shown(Metric::OutOfOrder),
-            "records that a group processed after a newer one of the same key",
-        ),
-        count(
-            "overtaken",
-            Beside,
-            |run| run.metrics.shown(Metric::Overtaken),
-            "records that a group processed after a later one of their producer, with another key \
-             or none",
+            |run| run.metrics.shown(Metric::Reordered),
+            "records that were written or processed after a newer one",
         ),
         harm(
             "mirror-missing",
@@ -375,16 +353,16 @@ const COLUMNS: &[Column] = {
             |run| run.metrics.shown(Metric::MirrorExtra),
             "records that only the target has",
         ),
-        count(
-            "pauses",
+        time(
+            "recovery",
             Beside,
-            |run| run.metrics.pauses.count,
-            "the number of pauses that add up to the write outage",
+            |run| run.metrics.shown(Metric::Recovery),
+            "the time from the first fault until the lag of every group was back at its earlier peak",
         ),
         time(
-            "no owner",
+            "total-unowned",
             Beside,
-            |run| run.metrics.shown(Metric::Unowned),
+            |run| run.metrics.shown(Metric::TotalUnowned),
             "the time in which partitions of a group had no owner, added up",
         ),
         time(
@@ -397,7 +375,7 @@ const COLUMNS: &[Column] = {
             "under-replicated",
             Beside,
             |run| run.metrics.shown(Metric::UnderReplicated),
-            "the time in which a partition had fewer in-sync replicas than replicas",
+            "the longest time in which a partition had fewer in-sync replicas than replicas",
         ),
     ]
 };

@@ -40,7 +40,7 @@ fn metrics<const N: usize>(report: &JudgedRun, metrics: [&str; N]) -> [u64; N] {
 #[test]
 fn a_group_that_keeps_up_is_clear() {
     let (report, _) = run(ORDERS, &[r#"commit = "after""#], "");
-    assert_eq!(metrics(&report, ["processed", "unprocessed", "overtaken"]), [40, 0, 0]);
+    assert_eq!(metrics(&report, ["processed", "unprocessed", "reordered"]), [40, 0, 0]);
     // Two records arrive each second of the first rebalance.
     assert!((6..=8).contains(&report.metric("lag")), "{:?}", report.metrics.consumers);
     assert_eq!(headline(&report), "nothing lost");
@@ -218,7 +218,7 @@ fn a_retry_topic_survives_a_crash_and_needs_a_member() {
     assert_eq!(metrics(&report, ["processed", "skipped", "unprocessed"]), [32, 0, 8]);
     let restarted = run(ORDERS, &[&format!(r#"{member}, back-after = "1s""#)], OUTAGE);
     assert_eq!(metrics(&restarted.0, ["processed", "skipped", "unprocessed"]), [40, 0, 0]);
-    tells(restarted, Harm::Late, &["cause processing-failed retry-topic"]);
+    tells(restarted, Harm::ProcessingDelay, &["cause processing-failed retry-topic"]);
 }
 
 #[test]
@@ -268,25 +268,25 @@ fn a_resend_of_records_that_were_never_written_repeats_none() {
 #[test]
 fn the_account_of_a_late_record_names_what_it_waited_for() {
     let of = |members: &[&str]| run(ORDERS, members, "");
-    tells(of(&[r#"processing = "2s""#]), Harm::Late, &["waited consumer-1 processing"]);
+    tells(of(&[r#"processing = "2s""#]), Harm::ProcessingDelay, &["waited consumer-1 processing"]);
     tells(
         of(&[r#"pause-at = "5s", pause-for = "30s""#]),
-        Harm::Late,
+        Harm::ProcessingDelay,
         &["waited consumer-1 resume orders-0"],
     );
     let dead = of(&[r#"end = "crash", end-at = "8s", back-after = "1s""#]);
-    tells(dead, Harm::Late, &["rebalanced session-expired", "session.timeout.ms=45000"]);
+    tells(dead, Harm::ProcessingDelay, &["rebalanced session-expired", "session.timeout.ms=45000"]);
     // A member that closes its consumer leaves at once, so the group waits for a rebalance and not
     // for a session.
     let slow = r#"cluster = { config = { "group.initial.rebalance.delay.ms" = 9000 } }"#;
     let closed = run(ORDERS, &[r#"end = "stop", end-at = "12s", back-after = "14s""#], slow);
     tells(
         closed,
-        Harm::Late,
+        Harm::ProcessingDelay,
         &["waited restart", "waited rebalance", "member-ended consumer-1 true"],
     );
     let crash =
         r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "30s" }]"#;
     let outage = run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], crash);
-    tells(outage, Harm::Late, &["waited producer-1", "leaderless orders-0"]);
+    tells(outage, Harm::ProcessingDelay, &["waited producer-1", "leaderless orders-0"]);
 }

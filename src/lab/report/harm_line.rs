@@ -5,8 +5,9 @@ use faultline_scenario::Side;
 use faultline_statement::Confirmed;
 use serde_json::json;
 
+use crate::View;
 use crate::answer::names_among;
-use crate::headline::{has_lag_of_markers, has_right_result, title, value_of};
+use crate::headline::{has_right_result, title};
 use crate::mirror::mirror_sentence;
 use crate::{Expectations, Harm, JudgedRun, Language, Metric, Mode, Occurrence, Total, Verdict};
 
@@ -101,15 +102,6 @@ pub(crate) fn harm_of_first_mode(run: &JudgedRun, language: Language) -> Option<
     harm_sentence(run, Total { amount, ..total }, None, language)
 }
 
-/// A lag of markers harms nobody, so it has no mode that could answer a question about it.
-pub(crate) fn why_lag_stays(run: &JudgedRun, language: Language) -> Option<String> {
-    let Harm::Beyond(bound) = run.first_occurrence()?.harm else { return None };
-    if bound.metric != Metric::FinalLag || !has_lag_of_markers(run) {
-        return None;
-    }
-    Some(language.say("lag-of-markers", json!({})))
-}
-
 /// The first line of the answer, which names the variant if one is given.
 pub(crate) fn first_line(
     run: &JudgedRun,
@@ -195,9 +187,17 @@ fn harm_sentence(
         return mirror_sentence(run, total, variant, language);
     }
     if let Harm::Beyond(bound) = kind {
-        let value = value_of(run, bound.view, bound.metric)?;
-        let fields = json!({ "metric": bound.metric.name(), "value": value, "variant": variant });
-        return Some(language.say("metric-is", fields));
+        let value = run.metrics.get_in(bound.view, bound.metric)?;
+        let (topic, group) = match bound.view {
+            View::Topic(topic) => (Some(topic), None),
+            View::Group(group) => (None, Some(group)),
+            View::Cluster(_) => (None, None),
+        };
+        let fields = json!({
+            "metric": bound.metric.name(), "amount": value, "variant": variant,
+            "topic": topic, "group": group, "cluster": null,
+        });
+        return Some(language.say("metric-sentence", fields));
     }
 
     let acked = run.metrics.counts.acked_and_gone;
@@ -208,15 +208,10 @@ fn harm_sentence(
         }
         Harm::Lost if run.metrics.counts.lost_or_unreadable == acked => ("lost-acked", amount),
         Harm::Unprocessed if run.metrics.consumers.is_cut_short() => ("behind", amount),
-        Harm::Late
+        Harm::ProcessingDelay
             if run.metrics.consumers.latest().is_some_and(|(_, wait)| wait.is_of_producer()) =>
         {
             ("written-late", amount)
-        }
-        Harm::WriteOutage
-            if run.metrics.pauses.count > 1 && amount == run.metrics.shown(Metric::WriteOutage) =>
-        {
-            ("pauses", amount)
         }
         Harm::Failed if run.metrics.counts.unconfirmed > 0 => ("unconfirmed", amount),
         Harm::Rule(rule, _) if !rule.is_loss() => (kind.stated(), amount),
@@ -244,8 +239,7 @@ pub(crate) fn harmed(
         "harm": harm, "amount": amount, "sent": run.metrics.counts.sent,
         "client": stopped(run, stop),
         "acked": run.metrics.counts.acked,
-        "group": group, "variant": variant, "pauses": run.metrics.pauses.count,
-        "longest": run.metrics.pauses.longest_ms, "lag": run.metrics.get(Metric::CommittedLag),
+        "group": group, "variant": variant, "lag": run.metrics.get(Metric::CommittedLag),
     });
     language.say("harmed", fields)
 }

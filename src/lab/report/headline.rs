@@ -101,7 +101,7 @@ fn is_in_result(run: &JudgedRun, expectation: &ExpectationReport) -> bool {
     }
 
     let is_first =
-        expectation.topic.is_none() && first.is_some_and(|harm| harm.amount == expectation.actual);
+        !expectation.is_of_part() && first.is_some_and(|harm| harm.amount == expectation.actual);
     match expectation.harm {
         _ if expectation.actual == 0 => false,
         _ if expectation.missing > 0 => true,
@@ -124,6 +124,7 @@ fn metric_text(run: &JudgedRun, view: View, metric: Metric) -> Option<String> {
     let value = value_of(run, view, metric)?;
     Some(match view {
         View::Topic(topic) => format!("{} in topic {topic} is {value}", metric.name()),
+        View::Group(group) => format!("{} in group {group} is {value}", metric.name()),
         View::Cluster(_) => format!("{} is {value}", metric.name()),
     })
 }
@@ -188,7 +189,7 @@ pub fn is_harmless(run: &JudgedRun) -> bool {
 /// Whether a lag stays although the groups have nothing left to process.
 pub(crate) fn has_lag_of_markers(run: &JudgedRun) -> bool {
     run.settings.has_transactions
-        && run.metrics.shown(Metric::FinalLag) > 0
+        && run.metrics.final_lag.is_some_and(|lag| lag > 0)
         && run.metrics.stopped_clients.is_empty()
         && run.conclusion.is_complete
         && run.conclusion.broken_rule.is_none()
@@ -267,7 +268,7 @@ fn lead(run: &JudgedRun, Total { kind, amount, .. }: Total) -> Option<String> {
             "group {} stalled for {seconds} s",
             run.metrics.consumers.stalled()?.group
         )),
-        Harm::Late => {
+        Harm::ProcessingDelay => {
             let (reading, wait) = run.metrics.consumers.latest()?;
             if wait.is_of_producer() {
                 Some(format!("records up to {seconds} s late from slow writes"))
@@ -360,7 +361,7 @@ pub fn all_clear(run: &JudgedRun) -> String {
     {
         text += ". Every group processed all acknowledged records of its topics";
     }
-    if let overtaken @ 1.. = run.metrics.shown(Metric::Overtaken) {
+    if let overtaken @ 1.. = run.metrics.total(Harm::Overtaken).amount {
         let records = count(overtaken, "record");
         text += &format!(". Groups processed {records} after a later one of the same producer");
     }
@@ -381,7 +382,7 @@ pub(crate) fn remark(run: &JudgedRun) -> Option<String> {
         .iter()
         .any(|(.., ruling)| blame(run, *ruling).is_some());
     let is_behind = run.metrics.consumers.is_cut_short()
-        || run.harms.first().is_some_and(|first| first.kind == Harm::Late);
+        || run.harms.first().is_some_and(|first| first.kind == Harm::ProcessingDelay);
     let says_more = is_blamed
         || is_behind
         || run.conclusion.broken_rule.is_some()
@@ -394,29 +395,29 @@ pub(crate) fn remarks_on(run: &JudgedRun, column: &Column) -> bool {
     let has_result = matches!(run.conclusion.verdict, Verdict::AsExpected | Verdict::Unexpected)
         && remark(run).is_some();
     match column.name.replace(' ', "-").parse() {
+        Err(_) if column.name == Harm::Unconfirmed.name() => has_result,
         Ok(
-            Metric::Unconfirmed
-            | Metric::Unprocessed
+            Metric::Unprocessed
             | Metric::DeadLettered
             | Metric::Exhausted
             | Metric::Reprocessed
             | Metric::UnreadableRecords,
         ) => has_result,
-        // The lag of records that were never processed says nothing new.
-        Ok(Metric::FinalLag) => run.metrics.counts.unprocessed > 0,
-        Ok(Metric::OutOfOrder) => {
-            has_result && named_reordered(run) == run.metrics.shown(Metric::OutOfOrder)
-        }
+        Ok(Metric::Reordered) => has_result && named_reordered(run) > 0,
         _ => false,
     }
 }
 
 /// Retries reorder a few records in most failovers, so these are named only if nothing worse
-/// happened.
+/// happened, or if a group has processed some out of order.
 fn named_reordered(run: &JudgedRun) -> u64 {
+    let is_reordered_in = |view| run.metrics.shown_in(view, Metric::Reordered) > 0;
     match run.harms.first() {
         Some(Total { kind: Harm::Reordered, amount, .. }) => *amount,
-        _ => run.metrics.shown(Metric::OutOfOrder),
+        _ if run.metrics.groups.iter().any(|it| is_reordered_in(View::Group(*it))) => {
+            run.metrics.shown(Metric::Reordered)
+        }
+        _ => 0,
     }
 }
 
@@ -525,7 +526,7 @@ pub(crate) fn attention(run: &JudgedRun) -> impl Ord + use<> {
         run.metrics.counts.lost_or_unreadable,
         run.metrics.shown(Metric::Skipped),
         run.metrics.counts.unprocessed,
-        run.metrics.shown(Metric::Repeated),
+        run.metrics.repetitions_in(View::SOURCE),
     ];
     (
         run.conclusion.verdict,

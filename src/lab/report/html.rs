@@ -24,6 +24,7 @@ use crate::harm_line::{headline_in, page_title};
 use crate::headline::is_harmless;
 use crate::mirror::legend;
 use crate::page::{self, Neighbours, Origin, Packing};
+use crate::parts::Parts;
 use crate::phrases::{command_of, diagram_command, ruling_text, spaced};
 use crate::player::{self, About, Change, Focus, Story, Tab, Texts, in_all_languages, texts_of};
 use crate::shown::Shown;
@@ -144,6 +145,7 @@ pub fn html(
         heading => Value::from(
             Serde(in_all_languages(|language| page_title(leading, all, language)))),
         answers => Value::from(Serde(in_all_languages(|language| Answer::of(all, language)))),
+        parts => Value::from(Serde(in_all_languages(|language| Parts::of(leading, language)))),
         says => first.title.as_str(),
         assumed => Value::from(Serde(texts_of(&first.assumed))),
         has_planted_defect => all.iter().any(crate::phrases::has_planted_defect),

@@ -143,10 +143,11 @@ pub struct RunJson<'a> {
     seed: u64,
     verdict: Verdict,
     problems: &'a [Text],
-    counts: Counts,
+    metrics: Values,
     #[serde(skip_serializing_if = "Option::is_none")]
     failover: Option<&'a Failover>,
     topics: IndexMap<&'a str, Topic>,
+    groups: IndexMap<&'a str, Group>,
     anomalies: BTreeMap<Anomaly, u64>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     evidence: &'a BTreeMap<Anomaly, Vec<Evidence>>,
@@ -156,8 +157,6 @@ pub struct RunJson<'a> {
     defects_reached: &'a [&'static str],
     #[serde(skip_serializing_if = "Option::is_none")]
     read_from_followers: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    groups: Option<Groups>,
     #[serde(skip_serializing_if = "is_without_groups")]
     consumers: &'a Consumers,
     #[serde(skip_serializing_if = "DiskUse::is_empty")]
@@ -177,16 +176,7 @@ pub struct RunJson<'a> {
     warning: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<&'a str>,
-    unread_ms: Option<u64>,
-    unavailable_ms: u64,
-    unavailable_measured: bool,
-    pauses: &'a Outages,
     produce_latency_ms: Option<Percentiles>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    read_delay_ms: Option<u64>,
-    throughput: Option<u64>,
-    under_replicated_ms: u64,
-    out_of_order: u64,
     expectations: &'a [ExpectationReport],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     not_observed: &'a [String],
@@ -213,10 +203,17 @@ pub struct RunJson<'a> {
 impl<'a> RunJson<'a> {
     pub fn of(run: &'a JudgedRun) -> RunJson<'a> {
         let JudgedRun { metrics, checks, conclusion, recording, .. } = run;
-        let topics = metrics.topics.keys().map(|name| (name.as_str(), Topic::of(metrics, name)));
+        let topics = metrics.topics.iter().map(|(name, topic)| {
+            let values = values(|metric| metrics.get_in(View::topic(name), metric));
+            (name.as_str(), Topic { metrics: values, produce_latency_ms: topic.produce_latency_ms })
+        });
+        let groups = metrics.groups.iter().map(|&name| {
+            let values = values(|metric| metrics.get_in(View::Group(name), metric));
+            (name.as_str(), Group { metrics: values })
+        });
         let mut read_from_followers = None;
         if run.settings.has_replica_selector {
-            read_from_followers = metrics.get(Metric::ReadFromFollowers);
+            read_from_followers = metrics.read_from_followers;
         }
 
         RunJson {
@@ -231,7 +228,7 @@ impl<'a> RunJson<'a> {
             seed: run.seed,
             verdict: conclusion.verdict,
             problems: &conclusion.problems,
-            counts: metrics.counts,
+            metrics: values(|metric| metrics.get(metric)),
             failover: metrics.failover.as_ref(),
             topics: topics.collect(),
             anomalies: anomalies(run),
@@ -240,7 +237,7 @@ impl<'a> RunJson<'a> {
             findings: &checks.findings,
             defects_reached: &checks.defects_reached,
             read_from_followers,
-            groups: Groups::of(metrics),
+            groups: groups.collect(),
             consumers: &metrics.consumers,
             disk_use: &metrics.disk_use,
             is_unrepeatable: recording.is_unrepeatable,
@@ -252,15 +249,7 @@ impl<'a> RunJson<'a> {
             further_seeds: run.further_seeds.as_ref(),
             warning: conclusion.warning.as_deref(),
             note: conclusion.note.as_deref(),
-            unread_ms: metrics.get(Metric::Stall),
-            unavailable_ms: metrics.shown(Metric::WriteOutage),
-            unavailable_measured: metrics.get(Metric::WriteOutage).is_some(),
-            pauses: &metrics.pauses,
             produce_latency_ms: metrics.produce_latency_ms,
-            read_delay_ms: metrics.get(Metric::ReadDelay),
-            throughput: metrics.get(Metric::Throughput),
-            under_replicated_ms: metrics.shown(Metric::UnderReplicated),
-            out_of_order: metrics.shown(Metric::OutOfOrder),
             expectations: &conclusion.expectations,
             not_observed: &conclusion.not_observed,
             faults: &run.faults,
@@ -300,89 +289,22 @@ fn anomalies(run: &JudgedRun) -> BTreeMap<Anomaly, u64> {
     anomalies
 }
 
-/// The metrics of one topic. One is `null` if the topic has no client that could show it.
+/// Every metric by its name. Times are milliseconds, and one that was not measured is `null`.
+type Values = IndexMap<&'static str, Option<u64>>;
+
+fn values(value_of: impl Fn(Metric) -> Option<u64>) -> Values {
+    Metric::all().map(|metric| (metric.name(), value_of(metric))).collect()
+}
+
 #[derive(Serialize)]
 struct Topic {
-    counts: Counts,
-    duplicated: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    distinct: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    redundant: Option<u64>,
-    processed: Option<u64>,
-    reprocessed: Option<u64>,
-    skipped: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dead_lettered: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    exhausted: Option<u64>,
-    lag: Option<u64>,
-    processing_delay_ms: Option<u64>,
-    overtaken: Option<u64>,
-    unavailable_ms: Option<u64>,
-    unread_ms: Option<u64>,
+    metrics: Values,
     produce_latency_ms: Option<Percentiles>,
 }
 
-impl Topic {
-    fn of(metrics: &Metrics, name: &str) -> Topic {
-        let view = View::topic(name);
-        Topic {
-            counts: metrics.topics[name].counts,
-            duplicated: metrics.get_in(view, Metric::Duplicated),
-            distinct: metrics.get_in(view, Metric::Distinct),
-            redundant: metrics.get_in(view, Metric::Redundant),
-            processed: metrics.get_in(view, Metric::Processed),
-            reprocessed: metrics.get_in(view, Metric::Reprocessed),
-            skipped: metrics.get_in(view, Metric::Skipped),
-            dead_lettered: metrics.get_in(view, Metric::DeadLettered).filter(|count| *count > 0),
-            exhausted: metrics.get_in(view, Metric::Exhausted),
-            lag: metrics.get_in(view, Metric::Lag),
-            processing_delay_ms: metrics.get_in(view, Metric::ProcessingDelay),
-            overtaken: metrics.get_in(view, Metric::Overtaken),
-            unavailable_ms: metrics.get_in(view, Metric::WriteOutage),
-            unread_ms: metrics.get_in(view, Metric::Stall),
-            produce_latency_ms: metrics.topics[name].produce_latency_ms,
-        }
-    }
-}
-
-/// The totals of all simulated groups, without users' programs.
 #[derive(Serialize)]
-#[serde(rename_all = "kebab-case")]
-struct Groups {
-    #[serde(flatten)]
-    records: GroupCounts,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    exhausted: Option<u64>,
-    rebalances: u64,
-    windows: u64,
-    broken_windows: u64,
-    unowned_ms: u64,
-    committed_lag: Option<u64>,
-    final_lag: Option<u64>,
-    failed_commits: u64,
-    commit_outage_ms: Option<u64>,
-    rebalancing_ms: Option<u64>,
-}
-
-impl Groups {
-    fn of(metrics: &Metrics) -> Option<Groups> {
-        let groups = metrics.groups?;
-        Some(Groups {
-            records: metrics.group_counts,
-            exhausted: metrics.get(Metric::Exhausted),
-            rebalances: groups.rebalances,
-            windows: groups.windows,
-            broken_windows: groups.broken_windows,
-            unowned_ms: groups.unowned_ms,
-            committed_lag: groups.committed_lag,
-            final_lag: groups.final_lag,
-            failed_commits: groups.failed_commits,
-            commit_outage_ms: metrics.get(Metric::CommitOutage),
-            rebalancing_ms: groups.rebalancing_ms,
-        })
-    }
+struct Group {
+    metrics: Values,
 }
 
 /// A user's program, with its story in English.

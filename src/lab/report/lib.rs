@@ -37,6 +37,7 @@ mod look;
 mod markdown;
 mod mirror;
 pub mod page;
+mod parts;
 mod phrases;
 pub mod player;
 mod rates;
@@ -59,8 +60,8 @@ pub use faultline_timeline::Metric;
 pub use faultline_verdict::{
     Application, Bug, Causes, Check, Counts, Decided, Divergence, Effect, ExpectationReport,
     Expectations, Experiment, Factor, FaultReport, Goal, JudgedRun, ModelRange, NextDecision,
-    Obstacle, Occurrence, OnModel, Outages, Remedy, RemedyKind, ResultReport, SCHEMA, Settings,
-    Total, TriedChange, Verdict, View, ask_for_difference, assumed, count_records, produce_latency,
+    Obstacle, Occurrence, OnModel, Remedy, RemedyKind, ResultReport, SCHEMA, Settings, Total,
+    TriedChange, Verdict, View, ask_for_difference, assumed, count_records, produce_latency,
     rule_of, series,
 };
 pub use headline::{all_clear, headline, is_harmless, result, run_name, title};

@@ -86,5 +86,5 @@ fn an_outage_is_no_poison_record() {
 #[test]
 fn a_slow_member_has_a_backlog_and_loses_no_partition() {
     let report = run(r#"processing = "40s", renew = true"#, &[]);
-    assert_eq!(mode(&report, Harm::Late), Some(Mode::ShareBacklog));
+    assert_eq!(mode(&report, Harm::ProcessingDelay), Some(Mode::ShareBacklog));
 }

@@ -123,7 +123,7 @@ impl RunOf {
             connection_attempts: Vec::new(),
             violations: Vec::new(),
             state: state.into(),
-            groups: None,
+            groups: Vec::new(),
             digest: 0xfa17_11fe,
             started_at: Time::from_millis(1_000),
             ended_at: Time::from_millis(9_000),
@@ -569,15 +569,9 @@ fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     push(history, EventType::Invoke, 8_000, send(2, None));
     push(history, EventType::Ok, 8_500, send(2, Some(1)));
     let trace: Vec<TraceEvent> = history.iter().filter_map(traced).collect();
-    assert_eq!(
-        crate::Outages::of(&Timeline::replay(
-            &scenario.variants[1],
-            &trace,
-            &history.iter().cloned().collect()
-        ))
-        .sum_ms,
-        3_500
-    );
+    let timeline =
+        Timeline::replay(&scenario.variants[1], &trace, &history.iter().cloned().collect());
+    assert_eq!(timeline.longest_write_outage().as_millis(), 3_500);
 }
 
 #[test]
@@ -748,7 +742,7 @@ fn the_note_of_a_row_has_each_metric_once() {
     {
         let mut report = judged("1", true);
         report.conclusion.verdict = verdict;
-        report.metrics.values.insert((View::SOURCE, Metric::OutOfOrder), 701);
+        report.metrics.values.insert((View::SOURCE, Metric::Reordered), 701);
         report.metrics.values.insert((View::SOURCE, Metric::Unprocessed), 703);
         (
             report.metrics.counts.unconfirmed,

@@ -1,13 +1,13 @@
-//! Reads `[expect]`, where each line selects variants, perhaps a topic or a cluster, and compares
-//! metrics with numbers.
+//! Reads `[expect]`, where each line selects variants, perhaps a topic, a group or a cluster, and
+//! compares metrics with numbers.
 
 use std::ops::Range;
 
 use super::catalogue::{
-    METRICS, MetricInfo, MetricKind, TOPIC_METRICS, USUAL_METRICS, metric_info,
+    METRICS, MetricInfo, MetricKind, USUAL_METRICS, metric_info, replacement_of,
 };
 use super::diagnostics::{Diagnostics, did_you_mean};
-use super::draft::{Draft, normalize, report_unknown_topic};
+use super::draft::{Draft, Kind, normalize, report_unknown_topic};
 use super::expression::{self, Selector};
 use super::model::{Axis, Comparison, Expectation, Side};
 use super::table::{Section, TableItem, text_at, type_of};
@@ -63,6 +63,7 @@ fn selected(
 
     let mut pins = entry.key.read(expression::selector, diagnostics).map(|read| read.value.0);
     let topic = pins.as_mut().and_then(|pins| take_pin(pins, "topic"));
+    let group = pins.as_mut().and_then(|pins| take_pin(pins, "group"));
     let cluster = pins.as_mut().and_then(|pins| take_pin(pins, "cluster"));
     let cluster = cluster.and_then(|name| {
         let side = [Side::Source, Side::Target].into_iter().find(|side| side.name() == name);
@@ -73,6 +74,9 @@ fn selected(
     });
     if let Some(topic) = &topic {
         report_unknown_topic(&entry.key.part(topic), draft, diagnostics);
+    }
+    if let Some(group) = &group {
+        check_group(entry, group, topic.is_some(), draft, diagnostics);
     }
     let selector = pins.and_then(|pins| selector(entry, pins, axes, diagnostics));
 
@@ -87,7 +91,8 @@ fn selected(
     let mut drafts = Vec::new();
     for metric in section.entries() {
         // The metrics are also read after a wrong selector, so that all mistakes are reported.
-        let expectation = expectation(&metric, topic.as_deref(), file, diagnostics);
+        let expectation =
+            expectation(&metric, topic.as_deref(), group.as_deref(), file, diagnostics);
         if let Some(expectation) = expectation
             && let Some(selector) = &selector
         {
@@ -99,6 +104,30 @@ fn selected(
         }
     }
     drafts
+}
+
+fn check_group(
+    entry: &TableItem<'_>,
+    group: &str,
+    has_topic: bool,
+    draft: &Draft,
+    diagnostics: &mut Diagnostics,
+) {
+    if has_topic {
+        diagnostics.add(&entry.key.span, "a key can name a topic or a group, but not both");
+    }
+
+    let groups = || {
+        draft.workloads.iter().filter_map(|workload| match &workload.kind {
+            Kind::Consume { membership, .. } => Some(membership.as_ref()?.group.as_str()),
+            Kind::Produce { .. } | Kind::Foreign(_) => None,
+        })
+    };
+    if draft.workloads_are_complete && groups().all(|known| known != group) {
+        diagnostics
+            .add(&entry.key.part(group).span, format!("unknown group `{group}`"))
+            .suggest(group, groups());
+    }
 }
 
 /// Removes `name=value` from the parts of a selector, and returns the value.
@@ -126,8 +155,9 @@ fn selector(
                 ("acks", _) => {
                     found.help("`acks` is not an axis when every produce workload sets it")
                 }
-                (_, []) => found
-                    .help("the only variant is selected by \"*\", and a topic by \"topic=NAME\""),
+                (_, []) => found.help(
+                    "\"*\" selects the only variant, \"topic=NAME\" a topic and \"group=NAME\" a group",
+                ),
                 (name, axes) => found.suggest(name, axes.iter().map(|axis| axis.name.as_str())),
             };
             return None;
@@ -148,13 +178,21 @@ fn selector(
 fn expectation(
     entry: &TableItem<'_>,
     topic: Option<&str>,
+    group: Option<&str>,
     file: &str,
     diagnostics: &mut Diagnostics,
 ) -> Option<Expectation> {
     let name = entry.key.value.as_str();
+    if let Some(advice) = replacement_of(name) {
+        diagnostics.add(&entry.key.span, format!("`{name}` is no longer a metric")).help(advice);
+        return None;
+    }
     let Some(metric) = metric_info(name) else {
-        let names = METRICS.iter().map(|metric| metric.name);
-        let help = did_you_mean(name, names).unwrap_or_else(|| {
+        let nearest = |is_check: bool| {
+            let own = METRICS.iter().filter(|metric| metric.is_check() == is_check);
+            did_you_mean(name, own.map(|metric| metric.name))
+        };
+        let help = nearest(false).or_else(|| nearest(true)).unwrap_or_else(|| {
             let usual = USUAL_METRICS.map(|usual| usual.name).join(", ");
             format!("the usual ones are {usual}; `faultline help scenario-reference.md` lists all")
         });
@@ -169,14 +207,20 @@ fn expectation(
         ));
     } else if name != metric.name {
         diagnostics.note_once(format!("`{name}` in [expect] is now called `{}`", metric.name));
-    } else if name == "repeated" {
-        diagnostics.note_once("`repeated` in [expect] counts both `duplicated` and `reprocessed`");
     }
 
-    if topic.is_some() && !TOPIC_METRICS.contains(&metric.name) {
+    let wrong_part = if topic.is_some() && !metric.is_of_topics() {
+        Some(("topic", MetricInfo::is_of_topics as fn(&MetricInfo) -> bool))
+    } else if group.is_some() && !metric.is_of_groups() {
+        Some(("group", MetricInfo::is_of_groups as fn(&MetricInfo) -> bool))
+    } else {
+        None
+    };
+    if let Some((part, has)) = wrong_part {
+        let names = Vec::from_iter(METRICS.iter().filter(|it| has(it)).map(|it| it.name));
         diagnostics
-            .add(&entry.key.span, format!("`{name}` is not counted for each topic"))
-            .help(format!("a topic has {}", TOPIC_METRICS.join(", ")));
+            .add(&entry.key.span, format!("`{name}` is not counted for each {part}"))
+            .help(format!("a {part} has {}", names.join(", ")));
         return None;
     }
 
@@ -187,9 +231,17 @@ fn expectation(
         return None;
     }
 
+    if metric.name.ends_with("write-outage") && (1..1_000).contains(&value) {
+        diagnostics
+            .add(&entry.value_span(), "`write-outage` counts a wait of up to 1 s as zero")
+            .help("expect 0, or limit shorter waits with `latency`");
+        return None;
+    }
+
     Some(Expectation {
         metric: metric.name.to_owned(),
         topic: topic.map(str::to_owned),
+        group: group.map(str::to_owned),
         cluster: None,
         compare,
         value,
@@ -244,13 +296,15 @@ pub(super) fn contradiction<'a>(
     expect: &[&'a ExpectDraft],
 ) -> Option<(&'a ExpectDraft, &'a ExpectDraft)> {
     for (i, last) in expect.iter().enumerate() {
-        let Expectation { metric, topic, cluster, .. } = &last.expectation;
+        let Expectation { metric, topic, group, cluster, .. } = &last.expectation;
         let same: Vec<&&ExpectDraft> = expect[..=i]
             .iter()
             .filter(|draft| {
                 (&draft.expectation.metric, &draft.expectation.topic) == (metric, topic)
             })
-            .filter(|draft| draft.expectation.cluster == *cluster)
+            .filter(|draft| {
+                (&draft.expectation.group, &draft.expectation.cluster) == (group, cluster)
+            })
             .collect();
 
         // A comparison changes its result only next to its own number, so these candidates cover

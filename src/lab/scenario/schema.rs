@@ -403,20 +403,22 @@ fn keys_of_action(entry: &ActionSyntax, keys: &[&str]) -> Value {
 }
 
 pub(super) fn expect() -> Value {
-    let metrics = |of_topic: bool| {
+    let metrics = |is_allowed: fn(&crate::MetricInfo) -> bool| {
         let names =
             METRICS.iter().map(|metric| metric.name).chain(FORMER_METRICS.map(|(name, _)| name));
         let property = |name: &str| {
-            let metric = crate::metric_info(name)
-                .filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;
+            let metric = crate::metric_info(name).filter(is_allowed)?;
             Some((name.to_owned(), described(named("comparison"), metric.description)))
         };
         closed(names.filter_map(property).collect())
     };
     json!({
         "type": "object",
-        "patternProperties": {"^(.*,)? *topic *=.*$": metrics(true)},
-        "additionalProperties": metrics(false),
+        "patternProperties": {
+            "^(.*,)? *topic *=.*$": metrics(|metric| metric.is_of_topics()),
+            "^(.*,)? *group *=.*$": metrics(|metric| metric.is_of_groups()),
+        },
+        "additionalProperties": metrics(|_| true),
     })
 }
 

@@ -82,6 +82,7 @@ fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> JudgedRun {
             .map_or(&**metric, |known| known.name)
             .to_owned(),
         topic: None,
+        group: None,
         cluster: None,
         compare: Comparison::Gt,
         value: 0,

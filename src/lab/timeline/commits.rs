@@ -11,7 +11,7 @@ use faultline_protocol::observe::{GroupEvent, Observation, ReplicaEvent};
 use faultline_trace::{MemberEvent, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::{Moment, Timeline};
 
@@ -37,21 +37,34 @@ pub struct CommitOutage {
     interval: Duration,
 }
 
-/// The highest lag of a run.
+/// The highest lag of one group in one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HighestLag {
     pub lag: u64,
     pub group: Name,
     pub partition: Name,
-    /// The last time before it at which the partition's lag had fallen.
+    /// The last time before it at which that lag had fallen.
     pub since: Time,
     /// The first time at which it was reached.
     pub at: Time,
 }
 
 impl Timeline {
-    pub fn highest_committed_lag(&self) -> Option<HighestLag> {
-        self.commits.highest
+    /// The highest lag of each group in each partition, in the order in which they were reached.
+    pub fn highest_committed_lags(&self) -> Vec<HighestLag> {
+        let all = self.commits.partitions.values().flat_map(|offsets| offsets.peaks.values());
+        let mut all = Vec::from_iter(all.map(|peak| peak.highest));
+        all.sort_by_key(|it| (it.at, it.partition.as_str(), it.group.as_str()));
+        all
+    }
+
+    /// The highest lag that stays. `None` while a group has yet to commit what it has processed.
+    pub fn final_committed_lag(&self) -> Option<u64> {
+        let partitions = &self.commits.partitions;
+        if !partitions.values().all(Offsets::is_settled) {
+            return None;
+        }
+        partitions.values().filter_map(Offsets::lag).max()
     }
 
     /// The lag of all partitions together, from each time on. A partition counts with its slowest
@@ -60,24 +73,37 @@ impl Timeline {
         &self.commits.totals
     }
 
-    /// Whether any member has tried to commit.
-    pub fn has_tried_to_commit(&self) -> bool {
-        !self.commits.succeeded.is_empty() || !self.commits.failing.is_empty()
+    /// The members that have tried to commit.
+    pub fn committing_members(&self) -> impl Iterator<Item = Name> {
+        let Commits { succeeded, failing, .. } = &self.commits;
+        let without_success = failing.keys().filter(|member| !succeeded.contains_key(*member));
+        succeeded.keys().chain(without_success).copied()
     }
 
-    /// The longest time in which a member tried to commit, and no commit succeeded.
-    pub fn commit_outage(&self) -> Option<CommitOutage> {
+    /// The commits of a member that have ended with an error.
+    pub fn failed_commits(&self, member: Name) -> u64 {
+        self.commits.failed.get(&member).copied().unwrap_or(0)
+    }
+
+    /// The longest outage of each member that has had one, the longest last.
+    pub fn commit_outages(&self) -> Vec<CommitOutage> {
         let Commits { failing, outages, .. } = &self.commits;
-        outages.iter().chain(failing.values()).copied().max_by_key(|it| (it.length, it.first))
+        let mut all = Vec::from_iter(outages.iter().chain(failing.values()).copied());
+        all.sort_by_key(|it| std::cmp::Reverse((it.length, it.first)));
+
+        let mut known = FxHashSet::default();
+        all.retain(|it| known.insert(it.member));
+        all.reverse();
+        all
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Commits {
     partitions: FxHashMap<Name, Offsets>,
-    pub highest: Option<HighestLag>,
     totals: Vec<(Time, u64)>,
-    pub failed: u64,
+    /// The commits that ended with an error, by member.
+    failed: FxHashMap<Name, u64>,
     /// The outages that no success has ended yet, by member.
     failing: FxHashMap<Name, CommitOutage>,
     outages: Vec<CommitOutage>,
@@ -93,6 +119,13 @@ struct Offsets {
     committed: FxHashMap<Name, i64>,
     /// The offset that each group has processed last.
     processed: FxHashMap<Name, i64>,
+    peaks: FxHashMap<Name, Peak>,
+}
+
+/// Follows the lag of one group in one partition.
+struct Peak {
+    highest: HighestLag,
+    lag: u64,
     /// The last time at which the lag fell.
     fell_at: Time,
 }
@@ -110,14 +143,6 @@ impl Offsets {
 }
 
 impl Commits {
-    /// The highest lag that stays. `None` while a group has yet to commit what it has processed.
-    pub fn final_lag(&self) -> Option<u64> {
-        if !self.partitions.values().all(Offsets::is_settled) {
-            return None;
-        }
-        self.partitions.values().filter_map(Offsets::lag).max()
-    }
-
     /// `group` is the group of the event's machine, if that is a member.
     pub fn apply(&mut self, now: Moment, event: &TraceEvent, group: impl Fn() -> Option<Name>) {
         let member = event.machine;
@@ -145,7 +170,7 @@ impl Commits {
                 self.succeed(member, now);
             }
             TraceKind::Member(MemberEvent::CommitFailed { .. }) => {
-                self.failed += 1;
+                *self.failed.entry(member).or_default() += 1;
                 self.fail(member, now.at, now).failed_commits += 1;
             }
             &TraceKind::Member(MemberEvent::CommitDelayed { since }) => {
@@ -206,16 +231,20 @@ impl Commits {
             }
         }
 
-        let Some(lag) = after else { return };
-        if before.is_none_or(|before| lag < before) {
-            offsets.fell_at = now.at;
-        }
-        if self.highest.is_none_or(|highest| lag > highest.lag) {
-            let groups = offsets.committed.iter();
-            let slowest = groups.min_by_key(|(group, offset)| (**offset, group.as_str()));
-            let group = *slowest.expect("a lag needs a commit").0;
-            self.highest =
-                Some(HighestLag { lag, group, partition, since: offsets.fell_at, at: now.at });
+        let Some(end) = offsets.high_watermark else { return };
+        for (&group, committed) in &offsets.committed {
+            let lag = (end - committed).max(0).unsigned_abs();
+            let first = HighestLag { lag, group, partition, since: now.at, at: now.at };
+            let peak =
+                offsets.peaks.entry(group).or_insert(Peak { highest: first, lag, fell_at: now.at });
+
+            if lag < peak.lag {
+                peak.fell_at = now.at;
+            }
+            peak.lag = lag;
+            if lag > peak.highest.lag {
+                peak.highest = HighestLag { since: peak.fell_at, ..first };
+            }
         }
     }
 }

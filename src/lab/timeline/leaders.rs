@@ -1,11 +1,12 @@
 //! Who led each partition and who was in sync, as the controller decided it.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, LeaderEpoch, TopicPartition};
 use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
 
 use crate::{Moment, Timeline};
 
@@ -75,23 +76,26 @@ impl Timeline {
         &self.leaders.0
     }
 
-    /// The time before `end` in which at least one partition was in a state that `matches`.
-    pub fn time_with(&self, end: Time, matches: impl Fn(&Leadership) -> bool) -> Duration {
-        let states = &self.leaders.0;
-        let ends = states.iter().skip(1).map(|next| next.from.at).chain([end]);
-
-        let mut matching = BTreeSet::new();
-        let mut time = Duration::ZERO;
-        for (state, until) in states.iter().zip(ends) {
-            if matches(state) {
-                matching.insert(state.partition.name);
-            } else {
-                matching.remove(&state.partition.name);
-            }
-            if !matching.is_empty() {
-                time += until.since(state.from.at);
+    /// The longest time before `end` in which each partition had fewer in-sync replicas than
+    /// replicas. It leaves out the partitions that never had.
+    pub fn longest_under_replicated(&self, end: Time) -> FxHashMap<Name, Duration> {
+        let mut short_since = FxHashMap::default();
+        let mut periods = Vec::new();
+        for state in &self.leaders.0 {
+            let partition = state.partition.name;
+            if state.isr.len() < state.replicas.len() {
+                short_since.entry(partition).or_insert(state.from.at);
+            } else if let Some(since) = short_since.remove(&partition) {
+                periods.push((partition, state.from.at.since(since)));
             }
         }
-        time
+        periods.extend(short_since.into_iter().map(|(of, since)| (of, end.since(since))));
+
+        let mut longest: FxHashMap<Name, Duration> = FxHashMap::default();
+        for (partition, length) in periods {
+            let known = longest.entry(partition).or_default();
+            *known = length.max(*known);
+        }
+        longest
     }
 }

@@ -1,5 +1,9 @@
 //! The names and definitions of the metrics of a run.
 
+use std::sync::LazyLock;
+
+use strum::IntoEnumIterator as _;
+
 /// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a metric in kebab
 /// case.
 #[derive(
@@ -22,7 +26,8 @@ pub enum Metric {
     Sent,
     /// Records that were acknowledged.
     Acked,
-    /// Records whose send definitely failed, and those that are `unconfirmed`.
+    /// Records whose send failed, and those that are not in the log after their send timed out or
+    /// never ended.
     Failed,
     /// Records of transactions that their application aborted.
     Aborted,
@@ -42,10 +47,6 @@ pub enum Metric {
     Deleted,
     /// Acknowledged records that compaction removed: tombstones, or older records of their key.
     Compacted,
-    /// Records whose outcome nobody knows, and that are not in the log at the end.
-    SentAndMissing,
-    /// The part of `sent-and-missing` whose send timed out or never ended.
-    Unconfirmed,
     /// Committed records at the end, where those with equal keys and values count once; only where
     /// there are commands.
     Distinct,
@@ -55,15 +56,11 @@ pub enum Metric {
     /// Checks and output topics of commands that end differently than without faults; any fails the
     /// run unless it is expected.
     WrongResults,
-    /// Records that consumers fetched from followers, see `replica.selector.class`.
-    ReadFromFollowers,
     /// Records that the members of groups processed; each counts once per group. Members with
     /// `output` have processed a record when its output is committed.
     Processed,
     /// Records that a group processed more than once.
     Reprocessed,
-    /// Records that are `duplicated` or `reprocessed`; each counts once.
-    Repeated,
     /// Written records that no member processed, although the group committed past them, or
     /// `auto.offset.reset` jumped over them. Deleted records need no commit if the group still
     /// reads their partition, or runs after the deletion of their topic.
@@ -74,23 +71,14 @@ pub enum Metric {
     /// Records that a share group gave up after their last delivery, and that have no dead letter.
     /// They are not skipped or unprocessed.
     Exhausted,
-    /// Records that a group processed after a newer one of the same key. A record of another
-    /// producer is newer if it was sent after the acknowledgement.
-    OutOfOrder,
     /// Written records still in the log at the end, which a group has neither processed nor
     /// skipped; each counts once per group.
     Unprocessed,
-    /// Records that a group processed after a later one of the same producer, except those in
-    /// `out-of-order`. Kafka keeps no order between partitions.
-    Overtaken,
     /// The most records that waited for one group in one partition.
     Lag,
     /// The highest lag that `kafka-consumer-groups.sh` would have shown for a partition: its high
     /// watermark minus the group's committed offset.
     CommittedLag,
-    /// The same lag at the end of the run, if groups have committed all that they processed. It
-    /// counts the markers of transactions too.
-    FinalLag,
     /// Offset commits that ended with an error.
     FailedCommits,
     /// The longest time in which a member tried to commit offsets, and no commit succeeded.
@@ -100,7 +88,7 @@ pub enum Metric {
     /// Generations of groups in which the assignment changed. A group that forms before time zero
     /// begins with none.
     Rebalances,
-    /// How long some member of a group waited for a rebalance to end, added up for the worst group.
+    /// The longest time in which some member of a group waited for a rebalance to end.
     Rebalancing,
     /// Averages and maxima that members printed, see `window`.
     Windows,
@@ -109,16 +97,22 @@ pub enum Metric {
     BrokenWindows,
     /// How long partitions of a group had no owner, summed over partitions. The time counts from
     /// when all had an owner until the workloads ended.
-    Unowned,
-    /// How long a partition of the scenario's topics had fewer in-sync replicas than replicas.
+    TotalUnowned,
+    /// The longest time in which a partition of the scenario's topics had fewer in-sync replicas
+    /// than replicas.
     UnderReplicated,
-    /// The time in which some producer wanted to write and got no acknowledgement, for the worst
-    /// partition. Waits up to one second do not count.
+    /// The longest time in which some producer wanted to write to a partition and got no
+    /// acknowledgement. Waits up to one second count as zero.
     WriteOutage,
-    /// The longest single write outage of any partition. It does not add up over faults.
-    LongestWriteOutage,
-    /// The longest time in which a group had records waiting and finished none.
+    /// All write outages of the worst partition together.
+    TotalWriteOutage,
+    /// The longest time in which a group had records waiting in a partition and finished none of
+    /// them.
     Stall,
+    /// The time from the first fault until a group's lag, summed over its partitions, last returned
+    /// to its peak before that fault. A rise of up to one second does not count. It is not measured
+    /// if the producers stop first.
+    Recovery,
     /// The time from the wish to send within which 99 % of the acknowledgements came, in whole
     /// milliseconds.
     Latency,
@@ -133,15 +127,9 @@ pub enum Metric {
     /// The longest time until a consumer had read an acknowledged record; only where there are
     /// transactions.
     ReadDelay,
-    /// Records that were written or processed after a newer one: the larger of `out-of-order` and
-    /// the sends that a retry has reordered.
+    /// Records that were written after a later one of their producer, or that a group processed
+    /// after a newer one of the same key. Each partition counts with the larger of the two.
     Reordered,
-    /// The `stall`, if it is 20 seconds longer than a member needs for one record, and otherwise
-    /// zero.
-    Stalled,
-    /// The longest time from the send of a record until a started group processed it, if it is
-    /// above 20 seconds, and otherwise zero.
-    Late,
     /// Records that their producers treat as written, and that the mirror's target lacks at the
     /// end.
     MirrorMissing,
@@ -160,16 +148,27 @@ pub enum Metric {
 }
 
 impl Metric {
+    pub fn all() -> impl Iterator<Item = Metric> {
+        Metric::iter()
+    }
+
     /// Its name in `[expect]`.
     pub fn name(self) -> &'static str {
         self.into()
     }
 
+    /// Its entry in the catalogue of `[expect]`.
+    pub fn info(self) -> faultline_scenario::MetricInfo {
+        static ALL: LazyLock<Vec<faultline_scenario::MetricInfo>> = LazyLock::new(|| {
+            let infos = Metric::iter().map(|metric| faultline_scenario::metric_info(metric.name()));
+            infos.map(|info| info.expect("the catalogue has every metric")).collect()
+        });
+        ALL[self as usize]
+    }
+
     /// Whether its values are milliseconds.
     pub fn is_time(self) -> bool {
-        let metric =
-            faultline_scenario::metric_info(self.name()).expect("every metric is a metric");
-        metric.kind == faultline_scenario::MetricKind::Millis
+        self.info().kind == faultline_scenario::MetricKind::Millis
     }
 
     /// Whether it compares the two clusters of a mirror.
@@ -183,14 +182,13 @@ impl Metric {
         use Metric::*;
         match self {
             Sent | Acked | Failed | Aborted | Unknown | Read | Lost | UnreadableRecords
-            | Duplicated | Deleted | Compacted | SentAndMissing | Unconfirmed | Distinct
-            | Redundant | WrongResults | UnderReplicated | MirrorMissing | MirrorDuplicated
-            | MirrorAborted | MirrorExtra | Rpo | FatalError | Hung => false,
-            ReadFromFollowers | Processed | Reprocessed | Repeated | Skipped | DeadLettered
-            | Exhausted | OutOfOrder | Unprocessed | Overtaken | Lag | CommittedLag | FinalLag
-            | FailedCommits | CommitOutage | ProcessingDelay | Rebalances | Rebalancing
-            | Windows | BrokenWindows | Unowned | WriteOutage | LongestWriteOutage | Stall
-            | Latency | ReadDelay | Reordered | Stalled | Late | Rto | Throughput => true,
+            | Duplicated | Deleted | Compacted | Distinct | Redundant | WrongResults
+            | UnderReplicated | MirrorMissing | MirrorDuplicated | MirrorAborted | MirrorExtra
+            | Rpo | FatalError | Hung => false,
+            Recovery | Processed | Reprocessed | Skipped | DeadLettered | Exhausted
+            | Unprocessed | Lag | CommittedLag | FailedCommits | CommitOutage | ProcessingDelay
+            | Rebalances | Rebalancing | Windows | BrokenWindows | TotalUnowned | WriteOutage
+            | TotalWriteOutage | Stall | Latency | ReadDelay | Reordered | Rto | Throughput => true,
         }
     }
 
@@ -199,15 +197,7 @@ impl Metric {
         use Metric::*;
         !matches!(
             self,
-            Sent | Acked
-                | Unknown
-                | Read
-                | Compacted
-                | Distinct
-                | ReadFromFollowers
-                | Processed
-                | Windows
-                | Throughput
+            Sent | Acked | Unknown | Read | Compacted | Distinct | Processed | Windows | Throughput
         )
     }
 

@@ -16,13 +16,12 @@ pub struct ReadDelay {
     pub until: Time,
 }
 
-/// The longest such time, if any record has waited.
-pub fn longest_read_delay(history: &History) -> Option<ReadDelay> {
+/// The longest such time in each partition in which a record has waited, the latest first.
+pub fn longest_read_delays(history: &History) -> Vec<ReadDelay> {
     // The time of each record's acknowledgement, until the first poll takes it out.
     let mut acked: RecordMap<Option<u64>> = RecordMap::default();
     let mut process_starts: FxHashMap<i64, u64> = FxHashMap::default();
-    let mut longest = None;
-    let mut longest_ns = 0;
+    let mut longest: FxHashMap<Name, ReadDelay> = FxHashMap::default();
 
     for event in history.iter() {
         let began = *process_starts.entry(event.process).or_insert(event.time);
@@ -38,17 +37,17 @@ pub fn longest_read_delay(history: &History) -> Option<ReadDelay> {
             let Some(acked_at) = acked.find_mut(key, value).and_then(Option::take) else {
                 continue;
             };
-            let since = acked_at.max(began);
-            if event.time - since > longest_ns {
-                longest_ns = event.time - since;
-                longest = Some(ReadDelay {
-                    process: event.process,
-                    partition: key,
-                    from: Time::from_nanos(since),
-                    until: Time::from_nanos(event.time),
-                });
+            let from = Time::from_nanos(acked_at.max(began));
+            let until = Time::from_nanos(event.time);
+            let known = longest.get(&key).map(|delay| delay.until.since(delay.from));
+            if until.since(from) > known.unwrap_or_default() {
+                longest
+                    .insert(key, ReadDelay { process: event.process, partition: key, from, until });
             }
         }
     }
-    longest
+
+    let mut all = Vec::from_iter(longest.into_values());
+    all.sort_by_key(|delay| (std::cmp::Reverse(delay.until), delay.partition.as_str()));
+    all
 }

@@ -252,14 +252,15 @@ impl Timeline {
     }
 
     /// The value of [`Metric::Throughput`](crate::Metric::Throughput), rounded. `None` if nothing
-    /// was acknowledged. Records of the past do not count.
-    pub fn throughput(&self) -> Option<u64> {
+    /// was acknowledged. Only the partitions for which `counts` holds matter, and no records of the
+    /// past.
+    pub fn throughput(&self, counts: impl Fn(Name) -> bool) -> Option<u64> {
         let mut acked = 0_u64;
         let mut first: Option<Time> = None;
         let mut last = Time::ZERO;
         for record in self.records() {
             let Some(sent) = record.sent else { continue };
-            if Some(sent.placed) <= self.began {
+            if Some(sent.placed) <= self.began || !counts(record.partition) {
                 continue;
             }
 

@@ -105,10 +105,6 @@ fn outages(script: &str) -> Vec<Vec<u64>> {
     after(script).write_outages().into_iter().map(seconds).collect()
 }
 
-fn groups(script: &str) -> GroupMetrics {
-    after(script).complete_metrics(GroupMetrics::default())
-}
-
 #[test]
 fn a_missing_record_is_lost_if_its_application_treats_it_as_written() {
     let timeline =
@@ -151,9 +147,9 @@ fn a_group_skips_what_it_commits_past_and_has_not_reached_the_rest() {
         9 ends, 10 found a 0, 10 found a 1, 10 found a 2";
     let timeline = after(script);
     assert_eq!(Vec::from_iter(timeline.skipped(|_, _| false).iter().map(|it| it.value)), [Some(1)]);
-    let consumers = timeline.consumers(&[]);
+    let consumers = timeline.consumers(&[], None);
     assert_eq!((consumers.partitions[0].unprocessed, consumers.partitions[0].lag), (1, 3));
-    assert_eq!(consumers.stalls[0].unread_ms, 7_000);
+    assert_eq!(consumers.partitions[0].stall.length().as_millis(), 7_000);
 }
 
 /// Compaction can replace a record by its own duplicate, which the final read then returns.
@@ -172,7 +168,7 @@ fn compaction_excuses_a_skip_only_if_no_copy_of_the_record_is_left() {
         let timeline = after(&script);
         let skipped = timeline.skipped(|_, _| is_replaced).len() as u64;
         if is_found {
-            let unprocessed = timeline.consumers(&[]).partitions[0].unprocessed;
+            let unprocessed = timeline.consumers(&[], None).partitions[0].unprocessed;
             assert_eq!(u64::from(is_processed) + skipped + unprocessed, 1, "{script}");
         } else {
             assert_eq!(skipped, u64::from(is_passed && !is_processed && !is_replaced), "{script}");
@@ -201,7 +197,10 @@ fn a_program_has_the_same_kind_of_deliveries_as_a_member() {
 
 #[test]
 fn the_committed_lag_counts_offsets_from_the_first_commit_on() {
-    let lags = |script| [groups(script).committed_lag, groups(script).final_lag];
+    let lags = |script| {
+        let timeline = after(script);
+        [timeline.highest_committed_lags().pop().map(|it| it.lag), timeline.final_committed_lag()]
+    };
     assert_eq!(lags("1 high-watermark a 9"), [None, None]);
     assert_eq!(lags("1 high-watermark a 9, 2 commits a 2, 3 commits a 8"), [Some(7), Some(1)]);
     assert_eq!(lags("1 high-watermark a 9, 2 commits a 2, 3 processes a 2"), [Some(7), None]);
@@ -209,7 +208,7 @@ fn the_committed_lag_counts_offsets_from_the_first_commit_on() {
 
 #[test]
 fn a_commit_outage_does_not_include_a_time_without_commits() {
-    let seconds = |script| after(script).commit_outage().unwrap().length.as_secs();
+    let seconds = |script| after(script).commit_outages()[0].length.as_secs();
     assert_eq!(seconds("5 commit-fails, 10 commit-fails, 12 commits a 1"), 7);
     assert_eq!(seconds("5 commit-fails, 10 commit-fails, 90 commits a 1"), 10);
     assert_eq!(seconds("5 commit-fails, 6 commits a 1, 50 commit-fails"), 0);
@@ -218,7 +217,31 @@ fn a_commit_outage_does_not_include_a_time_without_commits() {
 #[test]
 fn a_commit_outage_counts_only_its_own_failures() {
     let timeline = after("1 commit-fails, 2 commits a 1, 5 commit-fails, 10 commit-fails");
-    assert_eq!(timeline.commit_outage().unwrap().failed_commits, 2);
+    assert_eq!(timeline.commit_outages()[0].failed_commits, 2);
+}
+
+#[test]
+fn a_group_has_recovered_when_its_lag_last_returns_to_its_peak_before_the_fault() {
+    let recovery = |rest: &str| {
+        let script =
+            format!("1 written a 0, 2 processes a 0, 11 written a 1, 12 written a 2, {rest}");
+        let fault = Some(faultline_world::Time::from_millis(10_000));
+        after(&script).consumers(&[], fault).groups[0].recovery.map(|time| time.as_secs())
+    };
+    let drained = "20 processes a 1, 21 processes a 2";
+    assert_eq!(recovery(&format!("{drained}, 30 written a 3, 30 processes a 3")), Some(10));
+
+    // A rise for a moment is chance, and a longer one is a relapse.
+    let again = |until| {
+        format!(
+            "{drained}, 30 written a 3, 30 written a 4, {until} processes a 3, 40 processes a 4, 50 written a 5, 50 processes a 5"
+        )
+    };
+    assert_eq!(recovery(&again(31)), Some(10));
+    assert_eq!(recovery(&again(32)), Some(22));
+
+    // The backlog went only after the last record had come.
+    assert_eq!(recovery(drained), None);
 }
 
 #[test]

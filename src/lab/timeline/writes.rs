@@ -75,6 +75,11 @@ impl Timeline {
         all
     }
 
+    /// The value of [`Metric::WriteOutage`](crate::Metric::WriteOutage) for the whole run.
+    pub fn longest_write_outage(&self) -> Duration {
+        self.write_outages().iter().flatten().map(Outage::length).max().unwrap_or_default()
+    }
+
     /// As [`Timeline::write_outages`], but overlapping outages of different producers stay apart.
     pub fn outages_of_producers(&self) -> Vec<Vec<Outage>> {
         let mut all = vec![Vec::new(); self.writes.created.len()];

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_world::Time;
+use faultline_world::name::Name;
 use serde::Serialize;
 
 /// The name of the consumer that reads all records after the faults have been healed.
@@ -98,31 +99,39 @@ impl DiskUse {
     }
 }
 
-/// The rebalances and commits of one group, or of all groups together. Their harm is in the account
-/// of the run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+/// The rebalances and the owners of one group. Its harm is in the account of the run.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupMetrics {
-    /// All groups are share groups, which have no owners, no generations and no windows.
-    pub are_all_shared: bool,
+    pub group: Name,
+    /// A share group has no owners, no generations and no windows.
+    pub is_shared: bool,
     /// Generations in which a member received a new assignment.
     pub rebalances: u64,
     /// The number of aggregates that members have printed.
     pub windows: u64,
     /// The number of aggregates that were not over consecutive records of one partition.
     pub broken_windows: u64,
-    /// Milliseconds without an owner, summed over partitions, from the first complete assignment
-    /// until the workloads end.
-    pub unowned_ms: u64,
-    /// The highest difference between a high watermark and a committed offset. `None` if no group
-    /// has committed.
-    pub committed_lag: Option<u64>,
-    /// The highest such difference at the end. It is also `None` if a group has yet to commit what
-    /// it has processed.
-    pub final_lag: Option<u64>,
-    pub failed_commits: u64,
-    /// The time in which some member waited for a rebalance to end, for the worst group. `None`
-    /// if the members are foreign clients.
+    /// The times without an owner of each partition, from the first complete assignment until the
+    /// workloads end.
+    pub unowned: Vec<(Name, Vec<std::ops::Range<Time>>)>,
+    /// The longest time in which some member waited for a rebalance to end. `None` if the members
+    /// are foreign clients.
     pub rebalancing_ms: Option<u64>,
+}
+
+impl GroupMetrics {
+    /// Those of a group that has done nothing.
+    pub fn new(group: Name, is_shared: bool) -> GroupMetrics {
+        GroupMetrics {
+            group,
+            is_shared,
+            rebalances: 0,
+            windows: 0,
+            broken_windows: 0,
+            unowned: Vec::new(),
+            rebalancing_ms: None,
+        }
+    }
 }
 
 /// The way in which a run ended.

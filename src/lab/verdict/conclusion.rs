@@ -264,6 +264,7 @@ impl Facts<'_> {
         let none_of = |metric: Metric| Expectation {
             metric: metric.name().to_owned(),
             topic: None,
+            group: None,
             cluster: None,
             compare: Comparison::Eq,
             value: 0,
@@ -547,7 +548,7 @@ fn expects_loss(facts: &Facts<'_>, expectations: &[ExpectationReport]) -> bool {
     }
 
     let mut of_run =
-        expectations.iter().filter(|claim| claim.topic.is_none() && claim.cluster.is_none());
+        expectations.iter().filter(|claim| !claim.is_of_part() && claim.cluster.is_none());
     of_run.any(|claim| claim.is_positive && claim.metric == Some(Metric::Lost))
 }
 

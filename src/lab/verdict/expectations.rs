@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use faultline_account::{Counts, Harm, Metrics, View};
 use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Rule, Ruling};
+use faultline_protocol::topic_of;
 use faultline_scenario::{Comparison, Expectation, MetricKind, Side, metric_info};
 use faultline_statement::words::{Language, Text};
 use faultline_timeline::{Metric, seconds};
@@ -97,6 +98,9 @@ pub enum Obstacle {
     NoGroup,
     NoCommit,
     NoRecovery,
+    /// A recovery needs a fault, and producers that outlast the backlog.
+    NoFault,
+    BacklogOutlastsLoad,
     /// So many records may or may not be lost, or have had a duplicate.
     Unreadable(u64),
     FaultsTooLate,
@@ -122,6 +126,8 @@ impl Obstacle {
             Obstacle::NoGroup => "no-group",
             Obstacle::NoCommit => "no-commit",
             Obstacle::NoRecovery => "no-recovery",
+            Obstacle::NoFault => "no-fault",
+            Obstacle::BacklogOutlastsLoad => "backlog-outlasts-load",
             Obstacle::Unreadable(_) => "unreadable",
             Obstacle::FaultsTooLate => "faults-too-late",
             Obstacle::NeverEnded => "never-ended",
@@ -149,6 +155,8 @@ pub struct ExpectationReport {
     pub name: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// `source` or `target`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<&'static str>,
@@ -169,7 +177,11 @@ pub struct ExpectationReport {
     pub value: u64,
     /// `> 0`
     pub expected: String,
-    /// It is zero if the metric was not measured.
+    /// `None` if the metric was not measured.
+    #[serde(rename = "actual")]
+    pub measured: Option<u64>,
+    /// The same, but zero if it was not measured.
+    #[serde(skip)]
     pub actual: u64,
     /// The number of records that an expectation of `distinct` misses.
     #[serde(skip)]
@@ -191,7 +203,7 @@ impl ExpectationReport {
         facts: &Facts<'_>,
         are_faults_too_late: bool,
     ) -> ExpectationReport {
-        let Expectation { ref topic, cluster, compare, value, .. } = *expectation;
+        let Expectation { ref topic, ref group, cluster, compare, value, .. } = *expectation;
         let metrics = &facts.metrics;
         let info = metric_info(&expectation.metric).expect("the reader knows every metric");
         let metric = info.name.parse::<Metric>().ok();
@@ -215,7 +227,7 @@ impl ExpectationReport {
         } else if info.name == Rule::BrokenPromise.name() && facts.account.outcome.seen.is_none() {
             Check::Unchecked(Obstacle::NotCalm)
         } else if measured.is_none() {
-            Check::Unchecked(obstacle_to(metrics, view, metric))
+            Check::Unchecked(obstacle_to(facts, view, metric))
         } else if (actual..=actual + unread).any(|possible| compare.holds(possible, value) != holds)
         {
             Check::Unchecked(Obstacle::Unreadable(unread))
@@ -225,7 +237,10 @@ impl ExpectationReport {
             Check::Unchecked(Obstacle::GroupNotDone(group))
         } else if !holds {
             Check::Failed
-        } else if actual > 0 && !compare.holds(u64::MAX, value) && has_not_ended(facts, metric) {
+        } else if actual > 0
+            && !compare.holds(u64::MAX, value)
+            && has_not_ended(facts, view, metric)
+        {
             Check::Unchecked(Obstacle::NeverEnded)
         } else if let Some(records) = unread_waits(metrics, view, metric)
             && !compare.holds(u64::MAX, value)
@@ -240,8 +255,8 @@ impl ExpectationReport {
         };
 
         let damage = match (view, metric) {
-            // An expectation about one topic must not excuse a bug in another.
-            (View::Topic(_), _) => None,
+            // An expectation about one topic or group must not excuse a bug in another.
+            (View::Topic(_) | View::Group(_), _) => None,
             (View::SOURCE, Some(Metric::Duplicated)) => Some(Anomaly::Duplicate.into()),
             _ => Damage::named(info.name),
         };
@@ -259,6 +274,7 @@ impl ExpectationReport {
         ExpectationReport {
             name: info.name,
             topic: topic.clone(),
+            group: group.clone(),
             cluster: cluster.map(Side::name),
             metric,
             damage,
@@ -267,6 +283,7 @@ impl ExpectationReport {
             compare,
             value,
             expected: format!("{compare} {}", info.format_value(value)),
+            measured,
             actual,
             missing: if is_short { value.saturating_sub(actual) } else { 0 },
             check,
@@ -302,7 +319,15 @@ impl ExpectationReport {
 
     /// ` in topic payments`, or nothing if the expectation is about the whole run.
     pub fn place(&self, language: Language) -> String {
-        language.say("expectation-place", json!({ "topic": self.topic, "cluster": self.cluster }))
+        language.say(
+            "expectation-place",
+            json!({ "topic": self.topic, "group": self.group, "cluster": self.cluster }),
+        )
+    }
+
+    /// Whether it names a topic or a group.
+    pub fn is_of_part(&self) -> bool {
+        self.topic.is_some() || self.group.is_some()
     }
 
     /// The actual value in the unit of the tables.
@@ -358,7 +383,7 @@ fn unfinished_group(
     view: View,
     metric: Option<Metric>,
 ) -> Option<Name> {
-    if !matches!(metric?, Metric::Skipped | Metric::Reprocessed | Metric::Repeated) {
+    if !matches!(metric?, Metric::Skipped | Metric::Reprocessed) {
         return None;
     }
 
@@ -377,6 +402,7 @@ fn unfinished_group(
     let mut groups = unfinished.iter().copied().filter(can_raise);
     match view {
         View::Topic(topic) => groups.find(|group| reads(group, &topic)),
+        View::Group(own) => groups.find(|group| *group == own),
         View::Cluster(_) => groups.next(),
     }
 }
@@ -390,7 +416,7 @@ fn is_decided_from(least: u64, compare: Comparison, value: u64) -> bool {
 /// Whether a metric needs neither the healing nor the final read.
 fn is_known_in_hang(metric: Metric) -> bool {
     use Metric::*;
-    matches!(metric, Hung | FatalError | Sent | Acked | WriteOutage | LongestWriteOutage)
+    matches!(metric, Hung | FatalError | Sent | Acked | WriteOutage | TotalWriteOutage)
 }
 
 /// Without a selector, an expectation is about the cluster that the clients use at the end.
@@ -401,6 +427,8 @@ fn is_on_target(cluster: Option<Side>, metrics: &Metrics) -> bool {
 fn view_of(expectation: &Expectation, metric: Option<Metric>, metrics: &Metrics) -> View {
     if let Some(topic) = &expectation.topic {
         View::topic(topic)
+    } else if let Some(group) = &expectation.group {
+        View::group(group)
     } else if is_on_target(expectation.cluster, metrics) || metric.is_some_and(Metric::is_of_mirror)
     {
         View::TARGET
@@ -409,11 +437,11 @@ fn view_of(expectation: &Expectation, metric: Option<Metric>, metrics: &Metrics)
     }
 }
 
-/// A mirror's target has no counts of its own, so it gets those of the source.
+/// A mirror's target and a group have no counts of their own, so they get those of the source.
 fn counts_in(metrics: &Metrics, view: View) -> Counts {
     match view {
         View::Topic(name) if let Some(topic) = metrics.topics.get(name.as_str()) => topic.counts,
-        View::Topic(_) | View::Cluster(_) => metrics.counts,
+        View::Topic(_) | View::Group(_) | View::Cluster(_) => metrics.counts,
     }
 }
 
@@ -426,7 +454,7 @@ fn unread_records(metrics: &Metrics, view: View, metric: Option<Metric>) -> u64 
         Some(Metric::Lost | Metric::Redundant) => counts.unreadable,
         Some(Metric::Unprocessed | Metric::Skipped) => unreadable_of_groups(metrics, view),
         // Only a read shows that a record is in the log twice.
-        Some(Metric::Duplicated | Metric::Repeated) => counts.unreadable + counts.deleted_unread,
+        Some(Metric::Duplicated) => counts.unreadable + counts.deleted_unread,
         _ => 0,
     }
 }
@@ -435,7 +463,7 @@ fn unread_records(metrics: &Metrics, view: View, metric: Option<Metric>) -> u64 
 fn unread_waits(metrics: &Metrics, view: View, metric: Option<Metric>) -> Option<u64> {
     let records = match metric? {
         _ if view == View::TARGET => 0,
-        Metric::ProcessingDelay | Metric::Late => unreadable_of_groups(metrics, view),
+        Metric::ProcessingDelay => unreadable_of_groups(metrics, view),
         Metric::ReadDelay => counts_in(metrics, view).unreadable,
         _ => 0,
     };
@@ -449,17 +477,29 @@ fn unreadable_of_groups(metrics: &Metrics, view: View) -> u64 {
         return all;
     }
 
-    let has_no_group = |name: &str| metrics.get_in(View::topic(name), Metric::Processed).is_none();
+    let has_no_group = |name: &str| match view {
+        View::Group(group) => !metrics
+            .consumers
+            .partitions
+            .iter()
+            .any(|reading| *reading.group == *group && topic_of(&reading.partition) == name),
+        _ => metrics.get_in(View::topic(name), Metric::Processed).is_none(),
+    };
     let without_group = metrics.topics.iter().filter(|(name, _)| has_no_group(name));
     all - without_group.map(|(_, topic)| topic.counts.unreadable).sum::<u64>()
 }
 
 /// Whether a metric is a time that would have grown, if the run had waited longer for progress.
-fn has_not_ended(facts: &Facts<'_>, metric: Option<Metric>) -> bool {
+fn has_not_ended(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> bool {
     use Metric::*;
+    let has_records_left = facts.metrics.shown_in(view, Unprocessed) > 0;
+    if has_records_left && matches!(metric, Some(ProcessingDelay | Stall)) {
+        return true;
+    }
+
     let of_progress: &[Rule] = match metric {
         Some(UnderReplicated) => &[Rule::Liveness],
-        Some(ProcessingDelay | Stall | Stalled | Rebalancing | ReadDelay) => {
+        Some(ProcessingDelay | Stall | Rebalancing | ReadDelay) => {
             &[Rule::StuckGroup, Rule::StuckConsumer]
         }
         _ => &[],
@@ -469,10 +509,7 @@ fn has_not_ended(facts: &Facts<'_>, metric: Option<Metric>) -> bool {
 
 /// See [`ExpectationReport::harm`].
 fn harm_counted_by(metric: &str, cluster: Option<Side>, metrics: &Metrics) -> Option<Harm> {
-    let has_duplicates = metrics.shown_in(View::SOURCE, Metric::Duplicated) > 0;
     let harm = match metric.parse::<Metric>() {
-        Ok(Metric::Repeated) if has_duplicates => Harm::Duplicated,
-        Ok(Metric::Repeated) => Harm::Reprocessed,
         Ok(metric) => Harm::of(metric)?,
         Err(_) => Harm::Rule(Damage::named(metric)?, None),
     };
@@ -490,32 +527,33 @@ fn harm_counted_by(metric: &str, cluster: Option<Side>, metrics: &Metrics) -> Op
 }
 
 /// The reason why a metric was not measured. `metric` is `None` for a check.
-fn obstacle_to(metrics: &Metrics, view: View, metric: Option<Metric>) -> Obstacle {
+fn obstacle_to(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> Obstacle {
     use Metric::*;
+    let metrics = &facts.metrics;
     let counts = counts_in(metrics, view);
     let has_group = match view {
         View::Topic(_) => metrics.get_in(view, Processed).is_some(),
-        View::Cluster(_) => metrics.groups.is_some(),
+        View::Group(group) => metrics.groups.contains(&group),
+        View::Cluster(_) => !metrics.groups.is_empty(),
     };
 
     match metric {
         Some(Rto) if metrics.has_failed_over() && has_group => Obstacle::NoRecovery,
         Some(Rto | ReadDelay) => Obstacle::NotMeasured,
         Some(Lost) if counts.sent == 0 => Obstacle::NothingSent,
-        Some(WriteOutage | LongestWriteOutage) => Obstacle::NoProducerWaits,
+        Some(WriteOutage | TotalWriteOutage) => Obstacle::NoProducerWaits,
         Some(Latency) | None if counts.acked == 0 => Obstacle::NothingAcknowledged,
-        Some(CommittedLag | FinalLag | CommitOutage | FailedCommits) if has_group => {
-            Obstacle::NoCommit
-        }
+        Some(CommittedLag | CommitOutage | FailedCommits) if has_group => Obstacle::NoCommit,
+        Some(Recovery) if has_group && facts.account.outcome.faults.is_empty() => Obstacle::NoFault,
+        Some(Recovery) if metrics.get_in(view, Stall).is_some() => Obstacle::BacklogOutlastsLoad,
         Some(metric) if metric.is_of_service() && !has_group => Obstacle::NoGroup,
         _ => Obstacle::NotMeasured,
     }
 }
 
-/// Without a group, only the log can repeat or reorder records.
+/// Without a group, only the log can reorder records.
 fn is_of_service(metrics: &Metrics, metric: Metric) -> bool {
-    metric.is_of_service()
-        && (metrics.groups.is_some() || !matches!(metric, Metric::Repeated | Metric::Reordered))
+    metric.is_of_service() && (!metrics.groups.is_empty() || metric != Metric::Reordered)
 }
 
 /// Says what to change if an expectation could not be checked.

@@ -168,20 +168,19 @@ fn matters(kind: Harm, facts: &Facts<'_>, conclusion: &Conclusion, order: Order)
             facts.applications.is_empty() && producers.all(|(_, load, _)| load.aborts.is_none())
         }
         // Nearly every group of several partitions changes the order of records without a common
-        // key. So that counts only if it is expected, or if the scenario can be about nothing else.
+        // key. So that counts only if the scenario can be about nothing else, or asks about order.
         Harm::Overtaken => {
             // A share group also changes the order within a partition when a member ends.
             let variant = facts.account.variant;
             let has_queue = variant.workloads.iter().any(|client| client.sharing().is_some());
 
             let expectations = &conclusion.expectations;
-            let has_nothing_else = expectations.is_empty()
+            let asks = expectations.iter().any(|claim| claim.metric == Some(Metric::Reordered));
+            (expectations.is_empty() || asks)
                 && facts.faults.is_empty()
                 && (has_queue || has_steady_members(variant))
                 && metrics.stopped_clients.is_empty()
-                && Harm::ALL.iter().all(|other| metrics.total(*other).amount == 0);
-            has_nothing_else
-                || expectations.iter().any(|claim| claim.metric == Some(Metric::Overtaken))
+                && Harm::ALL.iter().all(|other| metrics.total(*other).amount == 0)
         }
         // The wait of a group is already a stall, or a late record.
         Harm::ReadDelay => {

@@ -41,8 +41,8 @@ pub use experiment::{
     TriedChange,
 };
 pub use faultline_account::{
-    Bound, Client, Counts, GroupCounts, Harm, LostRecord, Metrics, Outages, Total, View,
-    count_records, produce_latency, series,
+    Bound, Client, Counts, GroupCounts, Harm, LostRecord, Metrics, Total, View, count_records,
+    produce_latency, series,
 };
 pub use faultline_statement::Mode;
 pub use faultline_statement::words::{Language, Text};

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use faultline_account::{Harm, Harmed, Total, View};
+use faultline_account::{Bound, Harm, Harmed, Total, View};
 use faultline_explain::{Explanation, Run, WaitShare, WhatHappened, diagnose_all};
 use faultline_judge::{Damage, Rule};
 use faultline_protocol::topic_of;
@@ -86,7 +86,8 @@ pub(crate) fn of(
 /// A bare metric is not divided among modes. It gets the story of its `witness`, if it has one.
 pub(crate) fn of_metric(run: &Run<'_>, harm: Total, witness: Option<&Harmed>) -> Occurrence {
     let mut whole = Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) };
-    if harm.kind.metric() == Some(Metric::FailedCommits) {
+    if let Harm::Beyond(Bound { metric: Metric::FailedCommits, view: View::SOURCE, .. }) = harm.kind
+    {
         whole.story = run.tell_failed_commits();
     }
     if whole.story.is_none() {

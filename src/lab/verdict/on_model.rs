@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use faultline_account::View;
 use faultline_statement::words::Text;
 use serde::Serialize;
-use strum::IntoEnumIterator as _;
 
 use crate::{JudgedRun, Metric};
 
@@ -26,40 +25,48 @@ pub struct ModelRange {
     pub metric: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     pub least: u64,
     pub most: u64,
+    #[serde(skip)]
+    view: View,
 }
 
 impl ModelRange {
     /// Widens `ranges` to the metrics and the expectations of a further run.
     pub fn widen(ranges: &mut Vec<ModelRange>, run: &JudgedRun) {
-        let mut add = |metric, topic: Option<String>, value| match ranges
-            .iter_mut()
-            .find(|it| it.metric == metric && it.topic == topic)
-        {
-            Some(range) => {
+        let mut add = |metric, view: View, value| {
+            if let Some(range) = ranges.iter_mut().find(|it| (it.metric, it.view) == (metric, view))
+            {
                 range.least = range.least.min(value);
                 range.most = range.most.max(value);
+                return;
             }
-            None => ranges.push(ModelRange { metric, topic, least: value, most: value }),
+            let (topic, group) = match view {
+                View::Topic(topic) => (Some(topic.to_string()), None),
+                View::Group(group) => (None, Some(group.to_string())),
+                View::Cluster(_) => (None, None),
+            };
+            ranges.push(ModelRange { metric, topic, group, least: value, most: value, view });
         };
 
-        for metric in Metric::iter() {
+        for metric in Metric::all() {
             if let Some(value) = run.metrics.get_in(View::SOURCE, metric) {
-                add(metric.name(), None, value);
+                add(metric.name(), View::SOURCE, value);
             }
         }
         for expected in run.conclusion.expectations.iter().filter(|it| it.is_checked()) {
-            add(expected.name, expected.topic.clone(), expected.actual);
+            add(expected.name, expected.view, expected.actual);
         }
     }
 }
 
 impl OnModel {
     /// `None` if no seed has measured the metric.
-    pub fn range(&self, metric: &str, topic: Option<&str>) -> Option<RangeInclusive<u64>> {
+    pub fn range(&self, metric: &str, view: View) -> Option<RangeInclusive<u64>> {
         let mut all = self.ranges.iter();
-        let range = all.find(|it| it.metric == metric && it.topic.as_deref() == topic)?;
+        let range = all.find(|it| it.metric == metric && it.view == view)?;
         Some(range.least..=range.most)
     }
 }

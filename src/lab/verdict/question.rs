@@ -56,7 +56,7 @@ impl Question {
         // does not lead the answer.
         let harm = match witness_of(differing, facts) {
             Some(Witness::Listed(kind)) if kind != Harm::ReadDelay => Some(kind),
-            Some(Witness::Listed(_) | Witness::Wait(_)) | None => None,
+            Some(Witness::Listed(_) | Witness::Entry(_)) | None => None,
         };
         Some(Question { metric: differing.name, harm, has_failed: false })
     }
@@ -122,7 +122,7 @@ fn harm_of(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Harm> {
     match witness_of(expectation, facts) {
         Some(Witness::Listed(kind)) => Some(kind),
         // Beside a program or after a failover, only the kinds of the account get an explanation.
-        Some(Witness::Wait(_)) => beyond(expectation, facts)
+        Some(Witness::Entry(_)) => beyond(expectation, facts)
             .or(expectation.harm.filter(|kind| facts.metrics.total(*kind).amount > 0)),
         None => beyond(expectation, facts),
     }
@@ -144,9 +144,36 @@ fn witness_of(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Witn
 pub(crate) fn wait_behind(harm: Harm, facts: &Facts<'_>) -> Option<Harmed> {
     let Harm::Beyond(Bound { view, metric, is_upper: true, .. }) = harm else { return None };
     match facts.account.witness(view, metric, None)? {
-        Witness::Wait(wait) => Some(*wait),
+        Witness::Entry(wait) => Some(*wait),
         Witness::Listed(_) => None,
     }
+}
+
+/// The failed expectations after the first, each by its index and with the largest entry of its
+/// witness. It leaves out those whose witness an earlier one has.
+pub(crate) fn further_witnesses(
+    facts: &Facts<'_>,
+    conclusion: &Conclusion,
+) -> Vec<(usize, Harmed)> {
+    let mut all: Vec<(usize, Harmed)> = Vec::new();
+    let mut failed = conclusion.expectations.iter().enumerate().filter(|(_, it)| it.has_failed());
+    let largest_entry = |expectation: &ExpectationReport| match witness_of(expectation, facts)? {
+        Witness::Entry(entry) => Some(*entry),
+        Witness::Listed(kind) => {
+            let entries = facts.account.counted_in(expectation.view, kind).into_iter();
+            entries.rev().max_by_key(|entry| entry.amount()).cloned()
+        }
+    };
+
+    let first = failed.next().and_then(|(_, expectation)| largest_entry(expectation));
+    for (index, expectation) in failed {
+        let Some(entry) = largest_entry(expectation) else { continue };
+        let mut earlier = first.iter().chain(all.iter().map(|(_, entry)| entry));
+        if !earlier.any(|other| (other.kind, other.scope) == (entry.kind, entry.scope)) {
+            all.push((index, entry));
+        }
+    }
+    all
 }
 
 /// Makes a harm of a metric that no entry explains, so that experiments can measure it.
@@ -185,6 +212,7 @@ fn differs_by_variant(own: &ExpectationReport, facts: &Facts<'_>) -> bool {
         variant.expect.iter().any(|other| {
             other.metric == own.name
                 && other.topic == own.topic
+                && other.group == own.group
                 && other.cluster.map(|side| side.name()) == own.cluster
                 && !other.compare.holds(own.actual, other.value)
         })

@@ -1,10 +1,11 @@
 //! The way from the outcome of a run to its answer.
 
 use std::cell::LazyCell;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use faultline_account::series::Series;
-use faultline_account::{Account, Harm, Metrics, Servers, Total};
+use faultline_account::{Account, Harm, Harmed, Metrics, Servers, Total};
 use faultline_explain::{Explanation, Run, WhatHappened, events_of_stories};
 use faultline_judge::RunOutcome;
 use faultline_scenario::{SavedScenario, Scenario};
@@ -60,6 +61,9 @@ pub struct JudgedRun {
     pub modes: Vec<Occurrence>,
     /// The stories of the modes in their order, and then others.
     pub stories: Vec<Explanation>,
+    /// The stories of the failed expectations after the first, each with the index of its
+    /// expectation. One is missing if it has the witness of another, or no failure mode.
+    pub further_stories: Vec<(usize, Explanation)>,
     /// The faults and the changes of the whole run, for an answer without a story.
     pub whole_timeline: WhatHappened,
     /// It is a plain simulation with faults, and these have harmed no record.
@@ -155,14 +159,17 @@ fn judge(
     let harms = harms::named(&facts, &conclusion, question);
 
     let mut witness = None;
+    let mut further = Vec::new();
     if depth == Depth::Stories {
         witness = question.and_then(|asked| question::wait_behind(asked.harm?, &facts));
+        further = question::further_witnesses(&facts, &conclusion);
     }
 
     // The indexes of the events are costly, and a run without harm needs none.
     let told = Vec::from_iter(harms.iter().map(|harm| harm.kind).chain(modes::SURPRISES));
     let is_told = |kind: Harm| told.iter().any(|told| told.includes(kind));
-    let trace = LazyCell::new(|| events_of_stories(&account, is_told, witness.as_ref(), None));
+    let witnesses = Vec::from_iter(witness.iter().chain(further.iter().map(|(_, entry)| entry)));
+    let trace = LazyCell::new(|| events_of_stories(&account, is_told, &witnesses, None));
     let run = LazyCell::new(|| Run::of(&account, &trace));
 
     // On Apache Kafka, nobody sees which writes a faulty disk has dropped.
@@ -171,18 +178,17 @@ fn judge(
     let mut stories = Vec::new();
     if can_explain && depth >= Depth::Modes {
         for &harm in &harms {
-            match harm.kind {
-                Harm::Beyond(_) if depth == Depth::Stories => {
-                    modes.push(modes::of_metric(&run, harm, witness.as_ref()))
-                }
-                Harm::Beyond(_) => modes
-                    .push(Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) }),
-                _ => modes.extend(modes::of(&run, harm, &conclusion, depth == Depth::Stories)),
-            }
+            modes.extend(modes_of(&run, harm, &conclusion, witness.as_ref(), depth));
         }
     }
     if can_explain && depth == Depth::Stories && modes::may_surprise(&facts, &conclusion, &harms) {
         stories = modes::other_stories(&run, &facts, &conclusion, &harms);
+    }
+
+    let mut further_stories = Vec::new();
+    for (index, entry) in further.iter().filter(|_| can_explain) {
+        let story = run.tell_witness(entry, entry.kind).filter(|story| story.mode.is_some());
+        further_stories.extend(story.map(|story| (*index, story)));
     }
 
     let has_survived_faults = risks::has_survived_faults(&facts, &conclusion, &harms);
@@ -219,6 +225,7 @@ fn judge(
         harms,
         modes,
         stories,
+        further_stories,
         whole_timeline: WhatHappened::default(),
         experiment: None,
         remedy: None,
@@ -235,4 +242,20 @@ fn judge(
         judged.whole_timeline = Run::of(&account, &outcome.trace).what_happened();
     }
     judged
+}
+
+fn modes_of<'a>(
+    run: &impl Deref<Target = Run<'a>>,
+    harm: Total,
+    conclusion: &Conclusion,
+    witness: Option<&Harmed>,
+    depth: Depth,
+) -> Vec<Occurrence> {
+    match harm.kind {
+        Harm::Beyond(_) if depth == Depth::Stories => vec![modes::of_metric(run, harm, witness)],
+        Harm::Beyond(_) => {
+            vec![Occurrence { amount: harm.amount, ..Occurrence::new(harm.kind, None) }]
+        }
+        _ => modes::of(run, harm, conclusion, depth == Depth::Stories),
+    }
 }

@@ -60,7 +60,7 @@ impl Compared<'_> {
             Some(run) => {
                 serde_json::to_value(Report::of(std::slice::from_ref(run)))?["runs"][0].take()
             }
-            None => json!({ "digest": null, "counts": null }),
+            None => json!({ "digest": null, "metrics": null }),
         };
         real["agreement"] = serde_json::to_value(&self.comparison.agreement)?["result"].take();
         real["not_checked"] = self.not_checked().into();

@@ -79,6 +79,8 @@ pub struct Seen {
     of_attempts: BTreeSet<String>,
     /// Its client has hidden those attempts.
     has_unseen_attempts: bool,
+    /// Its groups did not show for how long their records have waited.
+    has_unseen_stall: bool,
 }
 
 impl Seen {
@@ -87,7 +89,7 @@ impl Seen {
     pub fn of(report: &JudgedRun, outcome: &RunOutcome) -> Seen {
         use faultline_timeline::Metric::{
             Aborted, Acked, Failed, Lost, Reprocessed, Skipped, Stall, Unknown, Unprocessed,
-            UnreadableRecords,
+            UnreadableRecords, WriteOutage,
         };
 
         let mut seen = Seen::default();
@@ -108,13 +110,14 @@ impl Seen {
         seen.witnessed.extend(harms.map(|metric| metric.name().to_owned()));
 
         seen.set(Kind::Millis, "stall", report.metrics.shown(Stall));
+        seen.has_unseen_stall =
+            !report.metrics.groups.is_empty() && report.metrics.get(Stall).is_none();
         seen.set(
             Kind::Count,
             "duplicated",
             report.metrics.shown_in(View::SOURCE, faultline_report::Metric::Duplicated),
         );
-        seen.set(Kind::Millis, "longest pause", report.metrics.pauses.longest_ms);
-        seen.set(Kind::Millis, "all pauses", report.metrics.pauses.sum_ms);
+        seen.set(Kind::Millis, "write-outage", report.metrics.shown(WriteOutage));
         seen.set(
             Kind::Millis,
             "under-replicated",
@@ -126,8 +129,8 @@ impl Seen {
             if expectation.check != Check::Failed {
                 continue;
             }
-            let topic =
-                expectation.topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default();
+            let part = expectation.topic.as_ref().or(expectation.group.as_ref());
+            let topic = part.map(|part| format!(" of {part}")).unwrap_or_default();
             let name = format!("unmet: {}{topic} {}", expectation.name, expectation.expected);
             if expectation.metric.is_some_and(faultline_timeline::Metric::is_of_commit_failures) {
                 seen.commit_errors.insert(name.clone());
@@ -368,6 +371,9 @@ pub(crate) fn metrics_of_trials(
     }
     if runs().any(|seen| seen.has_unseen_attempts) {
         names.retain(|(_, name)| !runs().any(|seen| seen.of_attempts.contains(name)));
+    }
+    if runs().any(|seen| seen.has_unseen_stall) {
+        names.retain(|(_, name)| name != faultline_timeline::Metric::Stall.name());
     }
     let is_calm = is_calm(scenario, variant);
 

@@ -269,7 +269,7 @@ fn a_long_rebalance_does_not_have_the_why_of_another_wait() {
 
         let played = play(&case.text);
         played.assert(played.run.conclusion.expectations[0].has_failed());
-        played.assert(played.run.metric("late") > 0);
+        played.assert(played.run.metric("processing-delay") > 20_000);
         played.assert(matches!(played.why(), None | Some(Mode::Rebalance)));
     }
 }
@@ -287,7 +287,7 @@ fn time_without_an_owner_has_the_why_of_a_wait_only_if_that_had_no_owner() {
         case.member("t");
         case.member("t").with("end = 'stop'\nend-at = '1s'");
         case.fault(action, MEMBER, 10..ended);
-        case.expect("*", "unowned = 0");
+        case.expect("*", "total-unowned = 0");
 
         let played = play(&case.text);
         played.assert(played.run.conclusion.expectations[0].has_failed());
@@ -313,7 +313,7 @@ fn a_deploy_is_not_answered_with_the_order_across_partitions() {
         case.member("t").with(step);
 
         let played = play(&case.text);
-        played.assert(played.run.metric("overtaken") > 0);
+        played.assert(played.run.metrics.total(Harm::Overtaken).amount > 0);
         played.assert(played.has_mode(Mode::NoOrderAcrossPartitions) == step.is_empty());
     }
 }
@@ -703,8 +703,9 @@ fn keys_are_not_said_to_stay_if_one_has_moved() {
 
 #[test]
 fn no_expectation_is_met_by_a_metric_whose_clients_are_missing() {
-    const OF_GROUPS: [&str; 6] = ["skipped", "reprocessed", "lag", "stall", "late", "rebalancing"];
-    const OF_ACKS: [&str; 3] = ["latency", "write-outage", "longest-write-outage"];
+    const OF_GROUPS: [&str; 6] =
+        ["skipped", "reprocessed", "lag", "stall", "processing-delay", "rebalancing"];
+    const OF_ACKS: [&str; 2] = ["latency", "write-outage"];
 
     for mut case in cases(6, 60) {
         let has_acks = case.alternate(&[false, true]);

@@ -281,7 +281,7 @@ fn the_wait_for_a_fetch_ends_with_the_stall_that_it_explains() {
 fn a_producer_that_waits_longer_is_no_fix_for_the_wait_of_a_reader() {
     let readers = [
         ("", "read-delay", Harm::ReadDelay),
-        ("group = 'g'\nclient = 'franz-go'", "processing-delay", Harm::Late),
+        ("group = 'g'\nclient = 'franz-go'", "processing-delay", Harm::ProcessingDelay),
         ("group = 'g'\nclient = 'kafka-go'", "stall", Harm::Stall),
     ];
     for mut case in cases(3, 9) {
@@ -449,7 +449,7 @@ fn a_group_lacks_a_coordinator_only_until_a_new_one_is_elected() {
 
         // The broker's session expires within four seconds.
         let played = play(&case.text);
-        for harm in [Harm::Stall, Harm::Late, Harm::CommitOutage] {
+        for harm in [Harm::Stall, Harm::ProcessingDelay, Harm::CommitOutage] {
             played.assert(played.run.amount_in(harm, Some(Mode::NoCoordinator)) < 5_000);
         }
 

@@ -105,17 +105,7 @@ fn twins_by_metric(original: &Played) -> BTreeMap<&'static str, Option<String>> 
     use Metric::*;
 
     let mut told = Vec::new();
-    for metric in [
-        Stall,
-        Stalled,
-        ProcessingDelay,
-        Late,
-        Lag,
-        ReadDelay,
-        WriteOutage,
-        LongestWriteOutage,
-        Latency,
-    ] {
+    for metric in [Stall, ProcessingDelay, Lag, ReadDelay, WriteOutage, Latency] {
         let run = asked(&original.scenario, &original.outcome, metric);
         let asked_harm = run.question.and_then(|question| question.harm);
         if let Some(first) = run.first_occurrence().filter(|first| Some(first.harm) == asked_harm)
@@ -135,7 +125,7 @@ fn twins_by_metric(original: &Played) -> BTreeMap<&'static str, Option<String>> 
                 continue;
             }
 
-            let has_stall = [metric, other].iter().any(|it| matches!(it, Stall | Stalled));
+            let has_stall = [metric, other].iter().any(|it| **it == Stall);
             let difference = twins.entry(if has_stall { "stall" } else { "metric" }).or_default();
             if mode != other_mode {
                 *difference =

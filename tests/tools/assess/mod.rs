@@ -303,7 +303,7 @@ fn an_assessment_answers_by_topic_and_its_scenario_shows_the_loss() {
     let watch = json["classes"][0]["watch"].as_str().expect("it has a scenario");
     let again = run(&format!("run reports/assess/{watch} --no-experiments --format json"));
     let again: Value = serde_json::from_slice(&again.stdout).expect("JSON");
-    assert!(again["runs"][0]["counts"]["lost"].as_u64() > Some(0));
+    assert!(again["runs"][0]["metrics"]["lost"].as_u64() > Some(0));
 
     write("poem.txt", "Roses are red\n");
     assert_eq!(code(&run("assess poem.txt")), 2);

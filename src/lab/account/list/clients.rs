@@ -4,7 +4,7 @@ use faultline_judge::breach::Breach;
 use faultline_scenario::Role;
 use faultline_timeline::End;
 use faultline_timeline::groups::Consumers;
-use faultline_timeline::reads::longest_read_delay;
+use faultline_timeline::reads::longest_read_delays;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 
@@ -30,7 +30,7 @@ impl List<'_> {
         let has_program =
             roles.any(|role| matches!(role, Role::Program { .. } | Role::Command { .. }));
         if !has_program || !deaths.is_empty() {
-            self.measure(View::SOURCE, &[Harm::FatalError]);
+            self.measure_for_clients(&[Harm::FatalError]);
         }
 
         for (client, count) in deaths {
@@ -42,7 +42,7 @@ impl List<'_> {
 
     fn add_hangs(&mut self) {
         if self.outcome.end == End::Complete {
-            self.measure(View::SOURCE, &[Harm::Hung]);
+            self.measure_for_clients(&[Harm::Hung]);
         }
         // Commands and mirrors are judged at the end of a run, so without it they have no result.
         if self.variant.has_commands() || self.variant.mirror.is_some() {
@@ -50,7 +50,7 @@ impl List<'_> {
         }
 
         for wait in self.outcome.timeline.hangs() {
-            self.measure(View::SOURCE, &[Harm::Hung]);
+            self.measure_for_clients(&[Harm::Hung]);
             let scope =
                 Scope::of_partition(wait.partition).for_client(Client::Machine(wait.producer));
             self.entries
@@ -100,19 +100,25 @@ impl List<'_> {
         })
     }
 
-    /// Lists the acknowledged record that stayed hidden longest.
+    /// Lists the acknowledged record that stayed hidden longest in each partition.
     fn add_read_delay(&mut self) {
         if !self.variant.has_transactions() {
             return;
         }
         self.measure(View::SOURCE, &[Harm::ReadDelay]);
+        for reader in self.variant.workloads.iter().filter(|it| it.load().is_none()) {
+            for topic in reader.topics() {
+                self.measure(View::topic(topic), &[Harm::ReadDelay]);
+            }
+        }
 
-        let Some(delay) = longest_read_delay(&self.outcome.history) else { return };
-        let client = self.outcome.timeline.client(delay.process).map(Client::Machine);
-        let scope = Scope { client, ..Scope::of_partition(delay.partition) };
-        let period = Period { from: delay.from, until: delay.until };
-        let extent = Extent::Waits(vec![(period, Waiter::Reader)]);
-        self.entries.push(Harmed { extent, ..Harmed::new(Harm::ReadDelay, scope) });
+        for delay in longest_read_delays(&self.outcome.history) {
+            let client = self.outcome.timeline.client(delay.process).map(Client::Machine);
+            let scope = Scope { client, ..Scope::of_partition(delay.partition) };
+            let period = Period { from: delay.from, until: delay.until };
+            let extent = Extent::Waits(vec![(period, Waiter::Reader)]);
+            self.entries.push(Harmed { extent, ..Harmed::new(Harm::ReadDelay, scope) });
+        }
     }
 }
 

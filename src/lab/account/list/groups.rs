@@ -8,10 +8,11 @@ use faultline_timeline::Metric;
 use faultline_timeline::groups::{Consumers, GroupRecord, Reading, Stall, tolerated_wait};
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::order::Overtaken;
+use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::List;
-use crate::{Client, Extent, Harm, Harmed, Period, Place, Scope, Symptom, View, Waiter};
+use crate::{Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
 /// The kinds that every topic with a reader can have.
 pub(super) const READER_HARMS: [Harm; 4] =
@@ -24,7 +25,7 @@ impl List<'_> {
         overtaken: &[Overtaken],
         failover: Option<&Failover>,
     ) -> Consumers {
-        if self.outcome.groups.is_none() {
+        if self.outcome.groups.is_empty() {
             return Consumers::default();
         }
 
@@ -36,15 +37,15 @@ impl List<'_> {
         self.add_passed();
         self.add_reprocessed(failover);
 
-        let consumers = timeline.consumers(overtaken);
+        let first_fault = self.outcome.faults.iter().map(|fault| fault.at.since(Time::ZERO)).min();
+        let first_fault = first_fault.map(|after| self.outcome.started_at + after);
+        let consumers = timeline.consumers(overtaken, first_fault);
         for reading in &consumers.partitions {
             self.add_backlog(reading);
         }
-        for stall in &consumers.stalls {
-            self.add_stall(stall);
-        }
+        self.add_stalls(&consumers);
         self.add_late_record(&consumers);
-        self.add_commit_outage();
+        self.add_commit_outages();
         consumers
     }
 
@@ -67,6 +68,9 @@ impl List<'_> {
         for topic in timeline.topics_of_share_groups() {
             self.measure(View::SOURCE, &[Harm::Exhausted]);
             self.measure(View::Topic(topic), &[Harm::Exhausted]);
+        }
+        for group in outcome.groups.iter().filter(|it| it.is_shared) {
+            self.measure(View::Group(group.group), &[Harm::Exhausted]);
         }
         for record in timeline.exhausted() {
             self.add_of_group(Harm::Exhausted, record, Symptom::GivenUp);
@@ -103,10 +107,8 @@ impl List<'_> {
 
     fn add_backlog(&mut self, reading: &Reading) {
         let scope = scope_of_reading(reading);
-        for view in scope.views() {
-            self.measure(view, &READER_HARMS);
-            self.measure(view, &[Harm::Overtaken]);
-        }
+        self.measure_in(scope, &READER_HARMS);
+        self.measure_in(scope, &[Harm::Reordered]);
 
         let Some(first) = reading.first_unprocessed else { return };
         let extent =
@@ -114,74 +116,71 @@ impl List<'_> {
         self.entries.push(Harmed { extent, ..Harmed::new(Harm::Unprocessed, scope) });
     }
 
-    /// Lists the longest stall of a group, and its longest in each of its topics.
-    fn add_stall(&mut self, stall: &Stall) {
-        self.measure(View::SOURCE, &[Harm::Stall]);
-        for (topic, _) in &stall.by_topic {
-            self.measure(View::Topic(*topic), &[Harm::Stall]);
+    /// Lists the longest stall of each group in each partition.
+    fn add_stalls(&mut self, consumers: &Consumers) {
+        // Kafka's own client does not say where it begins, so records may have waited unseen.
+        let has_begun_late = consumers.partitions.iter().any(|reading| reading.has_begun_late);
+        if has_begun_late && self.outcome.state.has_unseen_attempts {
+            return;
         }
 
-        let Some((whole, partition)) = &stall.period else { return };
-        let group = Client::Group(Name::of(&stall.group));
-        let waiter = Waiter::Group { partition: *partition, is_long: stall.is_long };
-        let topic_stalls =
-            stall.by_topic.iter().map(|(topic, moments)| (Place::Topic(*topic), moments));
-        for (place, moments) in topic_stalls.chain([(Place::Cluster, whole)]) {
-            let period = Period { from: moments.start.at, until: moments.end.at };
-            self.entries.push(Harmed {
-                extent: Extent::Waits(vec![(period, waiter)]),
-                is_harmful: place == Place::Cluster && stall.is_harmful,
-                ..Harmed::new(Harm::Stall, Scope { place, ..Scope::CLUSTER.for_client(group) })
-            });
+        for lag in &consumers.groups {
+            self.measure_in(Scope::CLUSTER.for_client(Client::Group(lag.group)), &[Harm::Stall]);
+        }
+        for reading in &consumers.partitions {
+            let scope = scope_of_reading(reading);
+            self.measure_in(scope, &[Harm::Stall]);
+
+            let Stall { period, is_harmful } = &reading.stall;
+            if !period.is_empty() {
+                let period = Period { from: period.start.at, until: period.end.at };
+                let waiter = Waiter::Group { partition: Name::of(&reading.partition) };
+                self.entries.push(Harmed {
+                    extent: Extent::Waits(vec![(period, waiter)]),
+                    is_harmful: *is_harmful,
+                    ..Harmed::new(Harm::Stall, scope)
+                });
+            }
         }
     }
 
-    /// Lists the record that waited longest, if it is late.
+    /// Lists the record with the longest processing delay, if its group has fallen behind.
     fn add_late_record(&mut self, consumers: &Consumers) {
-        let Some((reading, wait)) = consumers.latest() else {
-            // Nobody knows how late an unprocessed record would have been.
-            let has_processed =
-                consumers.partitions.iter().any(|reading| reading.longest.is_some());
-            if has_processed && consumers.first_unprocessed().is_none() {
-                self.measure(View::SOURCE, &[Harm::Late]);
-            }
-            return;
-        };
-
-        self.measure(View::SOURCE, &[Harm::Late]);
+        let Some((reading, wait)) = consumers.latest() else { return };
         let period = Period { from: wait.since, until: wait.since + wait.lasted };
         let extent = Extent::Waits(vec![(period, Waiter::Record(wait))]);
-        self.entries.push(Harmed { extent, ..Harmed::new(Harm::Late, scope_of_reading(reading)) });
+        let scope = scope_of_reading(reading);
+        self.entries.push(Harmed { extent, ..Harmed::new(Harm::ProcessingDelay, scope) });
     }
 
-    /// Lists the longest time in which a member could not commit.
-    fn add_commit_outage(&mut self) {
+    /// Lists the longest time in which each member could not commit.
+    fn add_commit_outages(&mut self) {
         if self.outcome.state.has_unseen_commits {
             return;
         }
 
         let timeline = &self.outcome.timeline;
-        if timeline.has_tried_to_commit() {
-            self.measure(View::SOURCE, &[Harm::CommitOutage]);
+        let scope_of = |member| Scope::CLUSTER.for_client(Client::Machine(member));
+        for member in timeline.committing_members() {
+            self.measure_in(scope_of(member), &[Harm::CommitOutage]);
         }
 
-        let Some(outage) = timeline.commit_outage() else { return };
-        let period = Period { from: outage.first.at, until: outage.first.at + outage.length };
-        let scope = Scope::CLUSTER.for_client(Client::Machine(outage.member));
         let tolerated = tolerated_wait(self.variant, Metric::CommitOutage);
-        self.entries.push(Harmed {
-            extent: Extent::Waits(vec![(period, Waiter::Commit(outage))]),
-            is_harmful: outage.length.as_millis() > tolerated.as_millis(),
-            ..Harmed::new(Harm::CommitOutage, scope)
-        });
+        for outage in timeline.commit_outages() {
+            let period = Period { from: outage.first.at, until: outage.first.at + outage.length };
+            self.entries.push(Harmed {
+                extent: Extent::Waits(vec![(period, Waiter::Commit(outage))]),
+                is_harmful: outage.length.as_millis() > tolerated.as_millis(),
+                ..Harmed::new(Harm::CommitOutage, scope_of(outage.member))
+            });
+        }
     }
 }
 
 fn scope_of(record: GroupRecord) -> Scope {
-    Scope::of_partition(record.partition).for_client(Client::Group(record.group))
+    Scope::of_group_in(record.group, record.partition)
 }
 
 pub(crate) fn scope_of_reading(reading: &Reading) -> Scope {
-    let group = Client::Group(Name::of(&reading.group));
-    Scope::of_partition(Name::of(&reading.partition)).for_client(group)
+    Scope::of_group_in(Name::of(&reading.group), Name::of(&reading.partition))
 }

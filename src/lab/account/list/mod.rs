@@ -14,13 +14,14 @@ use std::collections::BTreeSet;
 
 use faultline_judge::{Finding, RunOutcome};
 use faultline_scenario::Variant;
+use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
-pub(crate) use writes::without_overlap;
 
 pub(crate) use groups::scope_of_reading;
 pub use programs::ProgramWork;
+pub(crate) use writes::joined;
 
-use crate::{Extent, Harm, Harmed, HarmedRecord, Scope, Symptom, View};
+use crate::{Client, Extent, Harm, Harmed, HarmedRecord, Scope, Symptom, View};
 
 /// The entries of an account while they are being collected.
 pub(crate) struct List<'a> {
@@ -88,6 +89,22 @@ impl<'a> List<'a> {
     fn measure(&mut self, view: View, kinds: &[Harm]) {
         for &kind in kinds {
             self.measured.insert((view, kind));
+        }
+    }
+
+    /// Notes that the run could have shown these kinds wherever a scope counts.
+    fn measure_in(&mut self, scope: Scope, kinds: &[Harm]) {
+        for view in scope.views(self.variant) {
+            self.measure(view, kinds);
+        }
+    }
+
+    /// Notes that the run could have shown these kinds for each of its simulated clients.
+    fn measure_for_clients(&mut self, kinds: &[Harm]) {
+        self.measure(View::SOURCE, kinds);
+        for workload in &self.variant.workloads {
+            let client = Client::Machine(Name::of(&workload.name));
+            self.measure_in(Scope::CLUSTER.for_client(client), kinds);
         }
     }
 

@@ -7,9 +7,10 @@ use faultline_timeline::order::{Overtaken, Reordered};
 use faultline_timeline::records::{Fate, Outcome, Record};
 use faultline_trace::history::RecordMap;
 use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
 
 use super::List;
-use crate::{Absence, Client, Harm, Harmed, Rulings, Scope, Symptom, View};
+use crate::{Absence, Harm, Harmed, Rulings, Scope, Symptom, View};
 
 impl List<'_> {
     /// Lists the missing, duplicated and reordered records. Returns the records that only those of
@@ -88,10 +89,10 @@ impl List<'_> {
     /// records of other keys have overtaken.
     ///
     /// A group usually processes out of order what a retry has written out of order. So the two
-    /// lists are not added up, and only the longer one is harmful.
+    /// lists are not added up, and only the longer one of each partition is harmful.
     fn add_reorderings(&mut self, anomalies: &Anomalies, rulings: &Rulings<'_>) -> Vec<Overtaken> {
         let mut processed = Reordered::default();
-        if self.outcome.groups.is_some() {
+        if !self.outcome.groups.is_empty() {
             processed = Reordered::of(&self.outcome.timeline, &self.outcome.history);
             self.measure(View::SOURCE, &[Harm::Reordered]);
         }
@@ -106,29 +107,38 @@ impl List<'_> {
             }
         }
 
-        let has_more_retried = retried.len() > processed.out_of_order.len();
+        let partition_of = |it: &Evidence| Name::of(it.key().expect("a send has a partition"));
+        let mut excess: FxHashMap<Name, i64> = FxHashMap::default();
+        for (_, evidence, _) in &retried {
+            *excess.entry(partition_of(evidence)).or_default() += 1;
+        }
+        for record in &processed.out_of_order {
+            *excess.entry(record.partition).or_default() -= 1;
+        }
+
         for (case, evidence, ruling) in retried {
-            let partition = Name::of(evidence.key().expect("a send has a partition"));
+            let partition = partition_of(evidence);
             let entry = Harmed {
                 ruling: Some(ruling),
-                is_harmful: has_more_retried,
+                is_harmful: excess[&partition] > 0,
                 ..Harmed::new(Harm::Reordered, Scope::of_partition(partition))
             };
             self.add_record(entry, None, evidence.offset(), Symptom::Anomaly { anomaly, case });
         }
-        self.add_overtaken(Harm::Reordered, &processed.out_of_order, !has_more_retried);
-        self.add_overtaken(Harm::Overtaken, &processed.overtaken, true);
+        for record in &processed.out_of_order {
+            self.add_overtaken(Harm::Reordered, record, excess[&record.partition] <= 0);
+        }
+        for record in &processed.overtaken {
+            self.add_overtaken(Harm::Overtaken, record, true);
+        }
 
         processed.overtaken
     }
 
-    fn add_overtaken(&mut self, kind: Harm, records: &[Overtaken], is_harmful: bool) {
-        for record in records {
-            let group = Client::Group(Name::of(&record.group));
-            let scope = Scope::of_partition(record.partition).for_client(group);
-            let symptom = Symptom::Overtaken { at: record.at, newer_at: record.newer_at };
-            self.add_record(Harmed { is_harmful, ..Harmed::new(kind, scope) }, None, None, symptom);
-        }
+    fn add_overtaken(&mut self, kind: Harm, record: &Overtaken, is_harmful: bool) {
+        let scope = Scope::of_group_in(Name::of(&record.group), record.partition);
+        let symptom = Symptom::Overtaken { at: record.at, newer_at: record.newer_at };
+        self.add_record(Harmed { is_harmful, ..Harmed::new(kind, scope) }, None, None, symptom);
     }
 }
 

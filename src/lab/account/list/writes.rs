@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use faultline_config::Acks;
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
-use faultline_timeline::End;
 use faultline_timeline::records::Outcome;
 use faultline_timeline::writes::Outage;
-use faultline_world::Time;
+use faultline_timeline::{End, Moment};
 use rustc_hash::FxHashSet;
 
 use super::List;
@@ -26,11 +25,13 @@ impl List<'_> {
         self.measure_everywhere(&[Harm::Failed, Harm::Aborted]);
 
         let mut partitions = FxHashSet::default();
-        let mut has_acks = false;
+        let mut with_acks = FxHashSet::default();
         for record in self.outcome.timeline.records() {
             let Some(outcome) = record.outcome else { continue };
             partitions.insert(record.partition);
-            has_acks |= outcome == Outcome::Acked;
+            if outcome == Outcome::Acked {
+                with_acks.insert(record.partition);
+            }
 
             let (kind, symptom) = match outcome {
                 Outcome::Acked | Outcome::Assumed => continue,
@@ -50,19 +51,17 @@ impl List<'_> {
         // Only a send can be lost, and only the final read shows that it is.
         if self.outcome.end == End::Complete {
             for partition in partitions {
-                for view in Scope::of_partition(partition).views() {
-                    self.measure(view, &[Harm::Lost]);
-                }
+                self.measure_in(Scope::of_partition(partition), &[Harm::Lost]);
             }
         }
 
         // Only acknowledgements show the order of sends.
-        if has_acks {
-            self.measure(View::SOURCE, &[Harm::Reordered]);
+        for partition in with_acks {
+            self.measure_in(Scope::of_partition(partition), &[Harm::Reordered]);
         }
     }
 
-    /// Lists the write outages of each partition.
+    /// Lists the longest write outage of each partition.
     fn add_write_outages(&mut self) {
         let topics = self.topics_with_acks();
         if topics.is_empty() {
@@ -75,8 +74,11 @@ impl List<'_> {
 
         for outages in self.outcome.timeline.outages_of_producers() {
             let scope = Scope::of_partition(outages[0].partition);
-            let extent = Extent::Waits(without_overlap(&outages));
-            self.entries.push(Harmed { extent, ..Harmed::new(Harm::WriteOutage, scope) });
+            let entries = joined(&outages).into_iter().map(|parts| Harmed {
+                extent: Extent::Waits(parts),
+                ..Harmed::new(Harm::WriteOutage, scope)
+            });
+            self.entries.extend(entries.max_by_key(Harmed::amount));
         }
     }
 
@@ -99,16 +101,24 @@ impl List<'_> {
     }
 }
 
-/// Gives each moment to the first producer that waits. `outages` are in the order of their starts.
-pub(crate) fn without_overlap(outages: &[Outage]) -> Vec<(Period, Waiter)> {
-    let mut waits = Vec::new();
-    let mut reached = Time::ZERO;
+/// Joins the outages of producers that overlap, and gives each moment to the first that waits.
+/// `outages` are those of one partition, in the order of their starts.
+pub(crate) fn joined(outages: &[Outage]) -> Vec<Vec<(Period, Waiter)>> {
+    let mut all: Vec<Vec<(Period, Waiter)>> = Vec::new();
+    let mut reached = Moment::default();
     for outage in outages {
-        let period = Period { from: outage.from.at.max(reached), until: outage.until.at };
-        if period.from < period.until {
-            waits.push((period, Waiter::Producer(*outage)));
-            reached = period.until;
+        // Two outages that only touch have an acknowledgement between them.
+        if outage.from >= reached {
+            all.push(Vec::new());
         }
+
+        let period = Period { from: outage.from.at.max(reached.at), until: outage.until.at };
+        if period.from < period.until {
+            all.last_mut()
+                .expect("the first one begins it")
+                .push((period, Waiter::Producer(*outage)));
+        }
+        reached = reached.max(outage.until);
     }
-    waits
+    all
 }

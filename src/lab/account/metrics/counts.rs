@@ -5,18 +5,16 @@ use faultline_scenario::Side;
 use faultline_timeline::Timeline;
 use faultline_timeline::records::{Outcome, Record};
 use rustc_hash::FxHashMap;
-use serde::Serialize;
 
 use crate::{Absence, Harm, Harmed, Symptom};
 
 /// Counts distinct values by their outcome. `sent` = `acked` + `failed` + `aborted` + `unknown`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Counts {
     pub sent: u64,
     pub acked: u64,
     pub failed: u64,
     /// Their application aborted the transaction.
-    #[serde(skip_serializing_if = "is_zero")]
     pub aborted: u64,
     /// Sends without a certain outcome: timed out, disconnected, acks=0.
     pub unknown: u64,
@@ -30,10 +28,8 @@ pub struct Counts {
     /// Such records that were deleted by retention, by a client or with their topic.
     pub deleted: u64,
     /// The acknowledged records among `deleted`.
-    #[serde(skip)]
     pub acked_and_deleted: u64,
     /// The records among `deleted` that no consumer had read.
-    #[serde(skip)]
     pub deleted_unread: u64,
     /// Acknowledged records that compaction has removed: tombstones, and older values of a key.
     pub compacted: u64,
@@ -41,15 +37,12 @@ pub struct Counts {
     /// records.
     pub sent_and_missing: u64,
     /// The sum of `lost` and `unreadable`.
-    #[serde(rename = "gone")]
     pub lost_or_unreadable: u64,
     /// The acknowledged records among `lost_or_unreadable`.
-    #[serde(skip)]
     pub acked_and_gone: u64,
     /// Records of `sent_and_missing` whose send timed out or never ended.
     pub unconfirmed: u64,
     /// The part of `unknown` that is in the log at the end, although its producer waited in vain.
-    #[serde(default)]
     pub written_unacknowledged: u64,
     /// Written records in the log that a group has neither processed nor skipped, counted once for
     /// each group.
@@ -140,8 +133,7 @@ impl Counts {
 
 /// The records of the simulated groups on the only cluster, or on a mirror's source. The metrics of
 /// the same names also count users' programs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct GroupCounts {
     pub processed: u64,
     pub reprocessed: u64,
@@ -167,8 +159,4 @@ impl GroupCounts {
         }
         counts
     }
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
 }

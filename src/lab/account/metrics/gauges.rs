@@ -7,43 +7,15 @@ use std::time::Duration;
 use faultline_judge::RunOutcome;
 use faultline_judge::check::Percentiles;
 use faultline_protocol::topic_of;
-use faultline_timeline::groups::Reading;
+use faultline_timeline::groups::Consumers;
 use faultline_timeline::mirror::Failover;
-use faultline_timeline::writes::Outage;
-use faultline_timeline::{GroupMetrics, Metric, Timeline};
+use faultline_timeline::{GroupMetrics, Metric};
+use faultline_world::name::Name;
 use indexmap::IndexMap;
-use serde::Serialize;
 
 use super::counts::CountsOfTopics;
-use crate::{Account, Counts, Harm, Metrics, Scope, Topic, View};
-
-/// The write outages of the worst partition.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct Outages {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub partition: String,
-    pub count: u64,
-    pub sum_ms: u64,
-    pub longest_ms: u64,
-}
-
-impl Outages {
-    pub fn of(timeline: &Timeline) -> Outages {
-        let partitions = timeline.write_outages();
-        let sums = partitions.iter().filter_map(|outages| Outages::of_partition(outages));
-        sums.max_by_key(|outages| outages.sum_ms).unwrap_or_default()
-    }
-
-    fn of_partition(outages: &[Outage]) -> Option<Outages> {
-        let longest = outages.iter().max_by_key(|outage| outage.length())?;
-        Some(Outages {
-            partition: longest.partition.to_string(),
-            count: outages.len() as u64,
-            sum_ms: outages.iter().map(Outage::length).sum::<Duration>().as_millis() as u64,
-            longest_ms: longest.length().as_millis() as u64,
-        })
-    }
-}
+use crate::list::scope_of_reading;
+use crate::{Account, Client, Counts, Harm, Metrics, Scope, Topic, View};
 
 /// The time from the application's wish to send to the acknowledgement, in milliseconds. `None` if
 /// nothing was acknowledged.
@@ -83,147 +55,201 @@ pub(super) fn topics(
 
 /// Measures every gauge that the run can show.
 pub(super) fn measure(account: &Account<'_>, metrics: &Metrics) -> BTreeMap<(View, Metric), u64> {
-    let mut gauges = Gauges(BTreeMap::new());
+    let mut gauges = Gauges { account, values: BTreeMap::new() };
 
     gauges.add_sends(View::SOURCE, &metrics.counts, metrics.produce_latency_ms);
     for (name, topic) in &metrics.topics {
         gauges.add_sends(View::topic(name), &topic.counts, topic.produce_latency_ms);
     }
-    gauges.add_longest_outages(account);
-    gauges.add_cluster(account);
+    gauges.add_total_outages();
+    gauges.add_under_replicated();
 
-    gauges.add_processed(account);
-    for reading in &metrics.consumers.partitions {
-        gauges.add_reading(reading);
-    }
-    if let Some(groups) = &metrics.groups {
-        gauges.add_groups(groups, account.outcome);
+    gauges.add_processed();
+    gauges.add_failed_commits();
+    gauges.add_lags(&metrics.consumers);
+    for group in &account.outcome.groups {
+        gauges.add_group(group);
     }
 
     if !account.variant.services().is_empty() {
-        gauges.add_outputs(account);
+        gauges.add_outputs();
     }
     if let Some(failover) = &metrics.failover {
         gauges.add_mirror(failover);
     }
-    gauges.0
+    gauges.values
 }
 
-struct Gauges(BTreeMap<(View, Metric), u64>);
+struct Gauges<'a> {
+    account: &'a Account<'a>,
+    values: BTreeMap<(View, Metric), u64>,
+}
 
-impl Gauges {
+impl Gauges<'_> {
     /// Sets a metric, unless `value` is `None`.
     fn set(&mut self, view: View, metric: Metric, value: impl Into<Option<u64>>) {
         if let Some(value) = value.into() {
-            self.0.insert((view, metric), value);
+            self.values.insert((view, metric), value);
         }
     }
 
-    /// Adds to a metric of a topic, and to that of the cluster.
-    fn add(&mut self, topic: &str, metric: Metric, value: u64) {
-        for view in [View::SOURCE, View::topic(topic)] {
-            *self.0.entry((view, metric)).or_default() += value;
+    /// Adds to a count in each of these views.
+    fn add(&mut self, views: &[View], metric: Metric, value: u64) {
+        for &view in views {
+            *self.values.entry((view, metric)).or_default() += value;
         }
     }
 
-    /// Raises a metric of a topic, and that of the cluster, to at least `value`.
-    fn raise(&mut self, topic: &str, metric: Metric, value: u64) {
-        for view in [View::SOURCE, View::topic(topic)] {
-            let highest = self.0.entry((view, metric)).or_default();
+    /// Raises a metric to at least `value` in each of these views.
+    fn raise(&mut self, views: &[View], metric: Metric, value: u64) {
+        for &view in views {
+            let highest = self.values.entry((view, metric)).or_default();
             *highest = value.max(*highest);
         }
+    }
+
+    /// The views that count what a group does in a partition.
+    fn views(&self, group: Name, partition: Name) -> Vec<View> {
+        Scope::of_group_in(group, partition).views(self.account.variant)
     }
 
     fn add_sends(&mut self, view: View, counts: &Counts, latency: Option<Percentiles>) {
         self.set(view, Metric::Sent, counts.sent);
         self.set(view, Metric::Acked, counts.acked);
         self.set(view, Metric::Unknown, counts.unknown);
-        self.set(view, Metric::Unconfirmed, counts.unconfirmed);
-        self.set(view, Metric::SentAndMissing, counts.sent_and_missing);
         self.set(view, Metric::Compacted, counts.compacted);
         self.set(view, Metric::Read, counts.read);
         self.set(view, Metric::Latency, latency.map(|latency| latency.p99.ceil() as u64));
+
+        // An only topic has the throughput of the run, which saves a pass over the records.
+        let timeline = &self.account.outcome.timeline;
+        let throughput = match view {
+            View::Topic(_) if self.account.variant.topics.len() == 1 => {
+                self.values.get(&(View::SOURCE, Metric::Throughput)).copied()
+            }
+            View::Topic(topic) => timeline.throughput(|partition| *topic == *topic_of(&partition)),
+            View::Cluster(_) | View::Group(_) => timeline.throughput(|_| true),
+        };
+        self.set(view, Metric::Throughput, throughput);
     }
 
-    fn add_longest_outages(&mut self, account: &Account<'_>) {
-        let outages = account.outcome.timeline.write_outages().concat();
-        for &(view, kind) in &account.measured {
-            if kind != Harm::WriteOutage {
-                continue;
-            }
-
-            let own = outages
-                .iter()
-                .filter(|outage| Scope::of_partition(outage.partition).views().contains(&view));
-            let longest = own.map(Outage::length).max().unwrap_or_default();
-            self.set(view, Metric::LongestWriteOutage, longest.as_millis() as u64);
+    fn add_total_outages(&mut self) {
+        let account = self.account;
+        for &(view, _) in account.measured.iter().filter(|it| it.1 == Harm::WriteOutage) {
+            let worst = account.all_outages(view).map_or(0, |entry| entry.amount());
+            self.set(view, Metric::TotalWriteOutage, worst);
         }
     }
 
-    fn add_cluster(&mut self, Account { variant, outcome, .. }: &Account<'_>) {
-        let under_replicated = outcome.timeline.time_with(outcome.ended_at, |state| {
-            state.isr.len() < state.replicas.len()
-                && variant.topics.iter().any(|topic| topic.name == state.partition.topic.as_str())
-        });
-        self.set(View::SOURCE, Metric::UnderReplicated, under_replicated.as_millis() as u64);
-        self.set(View::SOURCE, Metric::Throughput, outcome.timeline.throughput());
-        self.set(View::SOURCE, Metric::ReadFromFollowers, outcome.timeline.read_from_followers());
+    fn add_under_replicated(&mut self) {
+        let Account { variant, outcome, .. } = self.account;
+        let longest = outcome.timeline.longest_under_replicated(outcome.ended_at);
+
+        self.set(View::SOURCE, Metric::UnderReplicated, 0);
+        for topic in &variant.topics {
+            let own = longest.iter().filter(|(partition, _)| topic_of(partition) == topic.name);
+            let ms = own.map(|(_, time)| time.as_millis() as u64).fold(0, u64::max);
+            self.raise(&[View::SOURCE, View::topic(&topic.name)], Metric::UnderReplicated, ms);
+        }
     }
 
-    fn add_processed(&mut self, account: &Account<'_>) {
+    fn add_processed(&mut self) {
         // A reader that has processed nothing has this metric too.
-        for &(view, kind) in &account.measured {
+        for &(view, kind) in &self.account.measured {
             if kind == Harm::Reprocessed && view != View::TARGET {
                 self.set(view, Metric::Processed, 0);
             }
         }
 
-        for (partition, records) in account.outcome.timeline.processed() {
-            self.add(topic_of(&partition), Metric::Processed, records);
+        for ((group, partition), records) in self.account.outcome.timeline.processed() {
+            self.add(&self.views(group, partition), Metric::Processed, records);
         }
-        for program in &account.programs {
-            self.add(&program.topic, Metric::Processed, program.processed);
-        }
-    }
-
-    fn add_reading(&mut self, reading: &Reading) {
-        let topic = topic_of(&reading.partition);
-        self.raise(topic, Metric::Lag, reading.lag);
-        if reading.longest.is_some() || reading.first_unprocessed.is_some() {
-            self.raise(topic, Metric::ProcessingDelay, reading.processing_delay_ms);
+        for program in &self.account.programs {
+            self.add(
+                &[View::SOURCE, View::Topic(program.topic)],
+                Metric::Processed,
+                program.processed,
+            );
         }
     }
 
-    fn add_groups(&mut self, groups: &GroupMetrics, outcome: &RunOutcome) {
-        let view = View::SOURCE;
-        self.set(view, Metric::Rebalancing, groups.rebalancing_ms);
-        self.set(view, Metric::CommittedLag, groups.committed_lag);
-        self.set(view, Metric::FinalLag, groups.final_lag);
-
-        if outcome.timeline.has_tried_to_commit() && !outcome.state.has_unseen_commits {
-            self.set(view, Metric::FailedCommits, groups.failed_commits);
+    fn add_failed_commits(&mut self) {
+        let Account { variant, outcome, .. } = self.account;
+        if outcome.state.has_unseen_commits {
+            return;
         }
-        if !groups.are_all_shared {
-            self.set(view, Metric::Rebalances, groups.rebalances);
-            self.set(view, Metric::Windows, groups.windows);
-            self.set(view, Metric::BrokenWindows, groups.broken_windows);
-            self.set(view, Metric::Unowned, groups.unowned_ms);
+        for member in outcome.timeline.committing_members() {
+            let views = Scope::CLUSTER.for_client(Client::Machine(member)).views(variant);
+            self.add(&views, Metric::FailedCommits, outcome.timeline.failed_commits(member));
+        }
+    }
+
+    fn add_lags(&mut self, consumers: &Consumers) {
+        let are_waits_seen = self.account.measured.contains(&(View::SOURCE, Harm::Stall));
+        for reading in &consumers.partitions {
+            let views = scope_of_reading(reading).views(self.account.variant);
+            if are_waits_seen {
+                self.raise(&views, Metric::Lag, reading.lag);
+            }
+            if reading.longest.is_some() || reading.first_unprocessed.is_some() {
+                self.raise(&views, Metric::ProcessingDelay, reading.processing_delay_ms);
+            }
+        }
+
+        for peak in self.account.outcome.timeline.highest_committed_lags() {
+            self.raise(&self.views(peak.group, peak.partition), Metric::CommittedLag, peak.lag);
+        }
+
+        // The run has recovered only if every group has.
+        let groups = consumers.groups.iter().filter(|_| are_waits_seen);
+        let recoveries =
+            groups.map(|lag| (lag.group, lag.recovery.map(|it| it.as_millis() as u64)));
+        let mut all = Vec::new();
+        for (group, ms) in recoveries {
+            self.set(View::Group(group), Metric::Recovery, ms);
+            all.push(ms);
+        }
+        if all.iter().all(Option::is_some) {
+            self.set(View::SOURCE, Metric::Recovery, all.into_iter().flatten().max());
+        }
+    }
+
+    fn add_group(&mut self, group: &GroupMetrics) {
+        if group.is_shared {
+            return;
+        }
+
+        let views = [View::SOURCE, View::Group(group.group)];
+        self.add(&views, Metric::Rebalances, group.rebalances);
+        self.add(&views, Metric::Windows, group.windows);
+        self.add(&views, Metric::BrokenWindows, group.broken_windows);
+        if let Some(ms) = group.rebalancing_ms {
+            self.raise(&views, Metric::Rebalancing, ms);
+        }
+
+        self.add(&views, Metric::TotalUnowned, 0);
+        for (partition, vacancies) in &group.unowned {
+            let time: Duration = vacancies.iter().map(|it| it.end.since(it.start)).sum();
+            let views = self.views(group.group, *partition);
+            self.add(&views, Metric::TotalUnowned, time.as_millis() as u64);
         }
     }
 
     /// Measures what users' programs have left behind.
-    fn add_outputs(&mut self, Account { variant, outcome, .. }: &Account<'_>) {
+    fn add_outputs(&mut self) {
+        let Account { variant, outcome, .. } = self.account;
         for topic in &variant.topics {
             let records = outcome.timeline.final_records(&outcome.history, &topic.name);
             let distinct = outcome.timeline.distinct(&records);
-            self.add(&topic.name, Metric::Distinct, distinct as u64);
-            self.add(&topic.name, Metric::Redundant, (records.len() - distinct) as u64);
+            let views = [View::SOURCE, View::topic(&topic.name)];
+            self.add(&views, Metric::Distinct, distinct as u64);
+            self.add(&views, Metric::Redundant, (records.len() - distinct) as u64);
         }
 
         for result in &outcome.results {
             if let Ok(expected) = &result.expected {
-                let wrong = self.0.entry((View::SOURCE, Metric::WrongResults)).or_default();
-                *wrong += u64::from(expected[..] != result.found[..]);
+                let is_wrong = expected[..] != result.found[..];
+                self.add(&[View::SOURCE], Metric::WrongResults, u64::from(is_wrong));
             }
         }
     }

@@ -12,18 +12,16 @@ use faultline_scenario::Side;
 use faultline_timeline::errors::ErrorCount;
 use faultline_timeline::groups::Consumers;
 use faultline_timeline::mirror::Failover;
-use faultline_timeline::records::Identity;
-use faultline_timeline::{DiskUse, GroupMetrics, Metric};
+use faultline_timeline::{DiskUse, Metric};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
-use rustc_hash::FxHashSet;
 use serde::Serialize;
 
 pub use counts::{Counts, GroupCounts};
-pub use gauges::{Outages, produce_latency};
+pub use gauges::produce_latency;
 
-use crate::{Absence, Account, Extent, Harm, Harmed, Symptom, View, Waiter, view_of_clients};
+use crate::{Absence, Account, Harm, Harmed, Symptom, View, view_of_clients};
 
 /// All that a run has measured. It is small, and outlives the run's outcome and its account.
 #[derive(Clone, PartialEq, Debug)]
@@ -40,13 +38,16 @@ pub struct Metrics {
     pub lost: Vec<LostRecord>,
     /// The worst ruling on an acknowledged record that is missing, although nobody deleted it.
     pub loss: Option<Ruling>,
-    /// The pauses that add up to the write outage.
-    pub pauses: Outages,
     /// `None` if nothing was acknowledged.
     pub produce_latency_ms: Option<Percentiles>,
     pub group_counts: GroupCounts,
-    /// The rebalances and commits of all groups. `None` if there are no groups.
-    pub groups: Option<GroupMetrics>,
+    /// The simulated groups, in the order of the scenario's file.
+    pub groups: Vec<Name>,
+    /// The committed lag that stays at the end. It counts the markers of transactions too. `None`
+    /// if a group has yet to commit what it has processed.
+    pub final_lag: Option<u64>,
+    /// The records that consumers have fetched from followers.
+    pub read_from_followers: Option<u64>,
     /// The lag and the delays of each group in each partition.
     pub consumers: Consumers,
     pub client_errors: Vec<ErrorCount>,
@@ -90,7 +91,6 @@ impl Metrics {
         let outcome = account.outcome;
         let (counts, counts_of_topics) = Counts::of(&outcome.timeline, &account.entries);
         let produce_latency_ms = produce_latency(outcome);
-        let has_outages = account.measured.contains(&(View::SOURCE, Harm::WriteOutage));
 
         let mut metrics = Metrics {
             values: count_harm(account),
@@ -99,10 +99,11 @@ impl Metrics {
             topics: gauges::topics(account, counts_of_topics, produce_latency_ms),
             lost: lost_records(&account.entries),
             loss: worst_loss(&account.entries),
-            pauses: if has_outages { Outages::of(&outcome.timeline) } else { Outages::default() },
             produce_latency_ms,
             group_counts: GroupCounts::of(&outcome.timeline, &account.entries),
-            groups: outcome.groups,
+            groups: groups(account),
+            final_lag: outcome.timeline.final_committed_lag(),
+            read_from_followers: outcome.timeline.read_from_followers().into(),
             consumers: account.consumers.clone(),
             client_errors: outcome.timeline.client_errors().collect(),
             stopped_clients: stopped_clients(&account.entries),
@@ -112,6 +113,11 @@ impl Metrics {
         };
         let gauges = gauges::measure(account, &metrics);
         metrics.values.extend(gauges);
+        metrics.values.retain(|(view, metric), _| match view {
+            View::Cluster(_) => true,
+            View::Topic(_) => metric.info().is_of_topics(),
+            View::Group(_) => metric.info().is_of_groups(),
+        });
         metrics
     }
 
@@ -121,7 +127,7 @@ impl Metrics {
         self.get_in(view_of_clients(metric, self.failover.as_ref()), metric)
     }
 
-    /// The value of a metric in a chosen cluster or topic, or `None` if it was not measured there.
+    /// The value of a metric in a chosen view, or `None` if it was not measured there.
     pub fn get_in(&self, view: View, metric: Metric) -> Option<u64> {
         self.values.get(&(view, metric)).copied()
     }
@@ -132,9 +138,14 @@ impl Metrics {
         self.get(metric).unwrap_or(0)
     }
 
-    /// The value of a metric in a chosen cluster or topic, or zero if it was not measured there.
+    /// The value of a metric in a chosen view, or zero if it was not measured there.
     pub fn shown_in(&self, view: View, metric: Metric) -> u64 {
         self.get_in(view, metric).unwrap_or(0)
+    }
+
+    /// The copies in the log and the repeated processings together, by which runs are ranked.
+    pub fn repetitions_in(&self, view: View) -> u64 {
+        self.shown_in(view, Metric::Duplicated) + self.shown_in(view, Metric::Reprocessed)
     }
 
     /// All harm of one kind that the clients had. Its amount may be zero.
@@ -197,11 +208,11 @@ impl Metrics {
     }
 }
 
-/// Computes the metrics of harm, for each cluster and topic in which they were measured.
+/// Computes the metrics of harm, for each view in which they were measured.
 fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Metric), u64> {
     let mut by_kind: BTreeMap<(View, Harm), Vec<&Harmed>> = BTreeMap::new();
     for entry in &account.entries {
-        for view in entry.scope.views() {
+        for view in entry.scope.views(account.variant) {
             by_kind.entry((view, entry.kind)).or_default().push(entry);
         }
     }
@@ -214,28 +225,14 @@ fn count_harm(account: &Account<'_>) -> BTreeMap<(View, Metric), u64> {
             Harm::Lost | Harm::MirrorMissing => {
                 sum(entries(Harm::Lost).chain(entries(Harm::MirrorMissing)))
             }
-            Harm::Reordered => sum(entries(kind).filter(|entry| entry.is_harmful)),
+            // What a group has processed out of order counts for it, whatever the log had.
+            Harm::Reordered if !matches!(view, View::Group(_)) => {
+                sum(entries(kind).filter(|entry| entry.is_harmful))
+            }
             _ if kind.is_time() => longest(entries(kind)),
             _ => sum(entries(kind)),
         };
         values.insert((view, kind.metric().expect("a measured kind has a metric")), value);
-
-        // Three further metrics count a part of one kind, or two kinds together.
-        match kind {
-            Harm::Stall if view == View::SOURCE => {
-                let long = entries(kind).filter(|entry| is_long_stall(entry));
-                values.insert((view, Metric::Stalled), longest(long));
-            }
-            Harm::Reordered if account.outcome.groups.is_some() => {
-                let processed = entries(kind).filter(|entry| entry.scope.group().is_some());
-                values.insert((view, Metric::OutOfOrder), sum(processed));
-            }
-            Harm::Duplicated if view != View::TARGET => {
-                let repeated = entries(kind).chain(entries(Harm::Reprocessed));
-                values.insert((view, Metric::Repeated), distinct_records(repeated));
-            }
-            _ => {}
-        }
     }
     values
 }
@@ -248,20 +245,15 @@ fn longest<'a>(entries: impl Iterator<Item = &'a Harmed>) -> u64 {
     entries.map(Harmed::amount).max().unwrap_or(0)
 }
 
-fn is_long_stall(entry: &Harmed) -> bool {
-    let Extent::Waits(waits) = &entry.extent else { return false };
-    matches!(waits[..], [(_, Waiter::Group { is_long: true, .. })])
-}
-
-fn distinct_records<'a>(entries: impl Iterator<Item = &'a Harmed>) -> u64 {
-    let mut records = FxHashSet::default();
-    for entry in entries {
-        for record in entry.records() {
-            let identity = record.offset.map(|offset| Identity::of(offset, record.value));
-            records.insert((entry.scope.place, identity));
+fn groups(account: &Account<'_>) -> Vec<Name> {
+    let mut groups = Vec::new();
+    for membership in account.variant.workloads.iter().filter_map(|it| it.membership()) {
+        let group = Name::of(&membership.group);
+        if !groups.contains(&group) && account.outcome.groups.iter().any(|it| it.group == group) {
+            groups.push(group);
         }
     }
-    records.len() as u64
+    groups
 }
 
 fn stopped_clients(entries: &[Harmed]) -> Vec<(Harm, Name)> {

@@ -65,6 +65,8 @@ pub struct Partitions {
     pub existing: Steps<u64>,
     /// Their ISR lacks a replica.
     pub under_replicated: Steps<u64>,
+    /// Their ISR is smaller than the `min.insync.replicas` with which the run began.
+    pub under_min_isr: Steps<u64>,
     /// They have no leader.
     pub offline: Steps<u64>,
 }
@@ -159,7 +161,11 @@ impl Account<'_> {
     fn partitions(&self) -> Option<Partitions> {
         self.own_leaderships().next()?;
 
-        let count = |matches: fn(&Leadership) -> bool| {
+        let min_isr = FxHashMap::from_iter(self.variant.topics.iter().map(|topic| {
+            let config = topic.effective_config(&self.variant.cluster.config);
+            (topic.name.as_str(), config.min_insync_replicas as usize)
+        }));
+        let count = |matches: &dyn Fn(&Leadership) -> bool| {
             let mut matching = FxHashSet::default();
             let mut steps = vec![(Duration::ZERO, 0)];
             for state in self.own_leaderships() {
@@ -173,19 +179,26 @@ impl Account<'_> {
             steps
         };
         Some(Partitions {
-            existing: count(|state| !state.is_deleted()),
-            under_replicated: count(|state| state.isr.len() < state.replicas.len()),
-            offline: count(|state| state.leader.is_none() && !state.is_deleted()),
+            existing: count(&|state| !state.is_deleted()),
+            under_replicated: count(&|state| state.isr.len() < state.replicas.len()),
+            under_min_isr: count(&|state| {
+                let least = min_isr[state.partition.topic.as_str()].min(state.replicas.len());
+                state.isr.len() < least
+            }),
+            offline: count(&|state| state.leader.is_none() && !state.is_deleted()),
         })
     }
 
-    /// Each wait of the cluster, and of each topic for which the scenario expects it.
+    /// Each wait of the cluster, and of each topic and group for which the scenario expects it.
     fn waits(&self) -> Vec<Wait> {
         let mut waits = Vec::new();
         for metric in WAITS {
             let expected = self.variant.expect.iter().filter(|it| it.metric == metric.name());
-            let topics = expected.filter_map(|it| it.topic.as_deref()).map(View::topic);
-            let views = BTreeSet::from_iter(topics.chain([View::SOURCE]));
+            let mut views = BTreeSet::from([View::SOURCE]);
+            for expectation in expected {
+                views.extend(expectation.topic.as_deref().map(View::topic));
+                views.extend(expectation.group.as_deref().map(View::group));
+            }
             waits.extend(views.into_iter().filter_map(|view| self.wait(view, metric)));
         }
         waits

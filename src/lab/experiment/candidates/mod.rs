@@ -90,7 +90,7 @@ impl Candidates<'_> {
         modes.extend(story.and_then(|it| it.with));
 
         // A group can rebalance for long without any record that waits, and so without a story.
-        if matches!(self.lead.harm.metric(), Some(Metric::Rebalancing | Metric::Unowned)) {
+        if matches!(self.lead.harm.metric(), Some(Metric::Rebalancing | Metric::TotalUnowned)) {
             modes.push(Mode::Rebalance);
         }
         modes

@@ -95,7 +95,7 @@ impl<'a> Seen<'a> {
     /// Whether a group has waited for a client to find a new leader or a new coordinator.
     pub fn group_has_missed_election(&self) -> bool {
         self.run.modes.iter().any(|it| {
-            matches!(it.harm, Harm::Stall | Harm::Late | Harm::CommitOutage)
+            matches!(it.harm, Harm::Stall | Harm::ProcessingDelay | Harm::CommitOutage)
                 && matches!(it.mode, Some(Mode::ClientMissesLeader | Mode::CoordinatorFoundLate))
         })
     }

@@ -38,5 +38,6 @@ fn expectation(harm: Harm, metric: &str) -> Option<Expectation> {
         _ => (View::SOURCE, Comparison::Eq, 0),
     };
     let topic = if let View::Topic(topic) = view { Some(topic.to_string()) } else { None };
-    Some(Expectation { metric: metric.to_owned(), topic, cluster: None, compare, value })
+    let group = if let View::Group(group) = view { Some(group.to_string()) } else { None };
+    Some(Expectation { metric: metric.to_owned(), topic, group, cluster: None, compare, value })
 }

@@ -80,8 +80,8 @@ impl Guards<'_> {
     /// A record that is never processed has no wait to measure, and is neither repeated nor out of
     /// order.
     fn ends_work(&self, costs: &[Effect]) -> bool {
-        use Harm::{Duplicated, Late, Reordered, Reprocessed, Stall};
-        matches!(self.harm, Late | Stall | Duplicated | Reprocessed | Reordered)
+        use Harm::{Duplicated, ProcessingDelay, Reordered, Reprocessed, Stall};
+        matches!(self.harm, ProcessingDelay | Stall | Duplicated | Reprocessed | Reordered)
             && costs.iter().any(|cost| cost.damage == Harm::Unprocessed)
     }
 

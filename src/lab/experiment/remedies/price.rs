@@ -25,7 +25,7 @@ pub(super) fn costs(
     let amount = |trial: &Trial, harm| trial.report.metrics.total(harm).amount;
     let had = |harm| survey.samples().any(|before| amount(before, harm) > 0);
     if had(Harm::Skipped) || had(Harm::Unprocessed) {
-        ignored.push(Harm::Late);
+        ignored.push(Harm::ProcessingDelay);
     }
 
     let mut harms = survey.damaged[0].report.metrics.compared_harms();

@@ -53,7 +53,7 @@ fn describe_entry(entry: &Harmed) -> String {
     if matches!(entry.kind, Harm::Rule(..)) {
         line.insert_str(0, "check ");
     }
-    if let Place::Topic(name) | Place::Partition(name) = entry.scope.place {
+    if let Place::Partition(name) = entry.scope.place {
         line += &format!(" in {name}");
     }
     if let Some(group) = entry.scope.group() {

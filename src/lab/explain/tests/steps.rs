@@ -141,7 +141,7 @@ impl ScriptedRun {
             history,
             events: self.trace.len() as u64,
             trace: Arc::new(self.trace.into()),
-            groups: self.placed.map(|_| timeline.complete_metrics(GroupMetrics::default())),
+            groups: Vec::from_iter(self.placed.map(|_| GroupMetrics::new(Name::of("g"), false))),
             timeline: timeline.into(),
             state: state.into(),
             started_at: Time::ZERO,

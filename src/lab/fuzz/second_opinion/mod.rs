@@ -57,7 +57,7 @@ pub fn check(variant: &Variant, outcome: &RunOutcome, report: &JudgedRun) -> Opt
 
     let failures = [
         check_writes(&run, &own, &sends, report),
-        check_reads(&run, &reads, report),
+        check_reads(&reads, report),
         check_losses(&run, &own, report),
         check_commits(&run, report),
         check_totals(&run, &own, &reads, report),
@@ -83,7 +83,7 @@ fn check_writes(
         .map(|latency| [latency.p50, latency.p99, latency.max].map(|ms| ms as u64));
     let has_outage = report.metrics.get(Metric::WriteOutage).is_some();
     let outages = if has_outage { Some(sends.outage_ms(run)) } else { None };
-    let (outage, longest_outage) = outages.unzip();
+    let (total_outage, outage) = outages.unzip();
 
     let metrics = [
         differs("sent", counts.sent, own.sent),
@@ -93,28 +93,20 @@ fn check_writes(
         differs("lost", acked_and_missing, own.acked_and_missing),
         differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
         differs("write-outage", report.metrics.get(Metric::WriteOutage), outage),
-        differs(
-            "longest-write-outage",
-            report.metrics.get(Metric::LongestWriteOutage),
-            longest_outage,
-        ),
+        differs("total-write-outage", report.metrics.get(Metric::TotalWriteOutage), total_outage),
         differs("latency", latency, sends.latency_ms(run)),
         differs("throughput", report.metrics.get(Metric::Throughput), sends.throughput(run)),
     ];
     metrics.into_iter().flatten().next()
 }
 
-fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Option<Failure> {
+fn check_reads(reads: &reads::Reads, report: &JudgedRun) -> Option<Failure> {
     let readings = &report.metrics.consumers.partitions;
     let of_groups = report.metrics.group_counts;
     let exhausted = report.metrics.shown(Metric::Exhausted);
-    let repeated = run.duplicated().union(&reads.repeated).count() as u64
-        + reads.repeated_foreign.len() as u64;
-    let repeated_by_programs: u64 =
-        report.applications.iter().map(|program| program.reprocessed).sum();
 
     let metrics = [
-        differs("stall", report.metrics.get(Metric::Stall), reads.unread_ms),
+        differs("stall", report.metrics.get(Metric::Stall), reads.stall_ms),
         differs(
             "unprocessed",
             readings.iter().map(|reading| reading.unprocessed).sum(),
@@ -128,13 +120,7 @@ fn check_reads(run: &Run<'_>, reads: &reads::Reads, report: &JudgedRun) -> Optio
         differs("processed", of_groups.processed, reads.processed),
         differs("reprocessed", of_groups.reprocessed, reads.reprocessed),
         differs("dead-lettered", of_groups.dead_lettered, reads.dead_lettered),
-        differs("late", report.metrics.shown(Metric::Late), reads.late_ms),
         differs("lag", reported_lag(report), reads.lag),
-        outside(
-            "repeated",
-            report.metrics.shown(Metric::Repeated),
-            repeated..=repeated + repeated_by_programs,
-        ),
         // The events do not say which records compaction has replaced, or which deletion was
         // allowed.
         outside("skipped", of_groups.skipped + exhausted, reads.skipped_and_kept..=reads.skipped),
@@ -164,18 +150,17 @@ fn check_losses(run: &Run<'_>, own: &Counts, report: &JudgedRun) -> Option<Failu
 }
 
 fn check_commits(run: &Run<'_>, report: &JudgedRun) -> Option<Failure> {
-    let groups = report.metrics.groups.unwrap_or_default();
     let commit_outage_ms = report.metrics.get(Metric::CommitOutage);
     let commits = commits::Commits::of(run);
 
     let metrics = [
         differs(
             "committed-lag",
-            groups.committed_lag,
+            report.metrics.get(Metric::CommittedLag),
             commits.lags.iter().copied().flatten().max(),
         ),
-        differs("final-lag", groups.final_lag, commits.final_lag),
-        differs("failed-commits", groups.failed_commits, commits.failed),
+        differs("final-lag", report.metrics.final_lag, commits.final_lag),
+        differs("failed-commits", report.metrics.shown(Metric::FailedCommits), commits.failed),
         differs("commits were tried", commit_outage_ms.is_some(), commits.has_tried),
         outside("commit-outage", commit_outage_ms.unwrap_or(0), commits.outage_ms),
     ];
@@ -191,7 +176,6 @@ fn check_totals(
 ) -> Option<Failure> {
     let counts = report.metrics.counts;
     let acked_and_missing = counts.acked_and_gone + counts.acked_and_deleted + counts.compacted;
-    let groups = report.metrics.groups.unwrap_or_default();
     let lag = reported_lag(report);
     let least_unavailable = writes::least_unavailable_ms(run);
 
@@ -199,7 +183,7 @@ fn check_totals(
         differs("read", counts.read, run.read_back.len() as u64),
         exceeds(
             "rebalances fit into the run",
-            groups.rebalancing_ms.unwrap_or(0),
+            report.metrics.shown(Metric::Rebalancing),
             report.recording.sim_ms,
         ),
         differs(
@@ -233,7 +217,7 @@ fn check_totals(
         exceeds("records pile up while a group is still", reads.least_lag, lag),
         exceeds(
             "a still group does not read",
-            reads.least_unread_ms,
+            reads.least_stall_ms,
             report.metrics.get(Metric::Stall).unwrap_or(0),
         ),
         exceeds(
@@ -474,8 +458,8 @@ impl<'a> Run<'a> {
     }
 
     fn under_replicated_ms(&self) -> u64 {
-        let mut short = FxHashSet::default();
-        let mut time = Duration::ZERO;
+        let mut short = FxHashMap::default();
+        let mut longest = Duration::ZERO;
         // A violation has the time at which it began, which can be before the previous event.
         let in_order =
             self.trace.iter().filter(|event| !matches!(event.what, TraceKind::Violated { .. }));
@@ -485,13 +469,9 @@ impl<'a> Run<'a> {
                     ControllerEvent::PartitionChanged { partition, isr, replicas, .. }
                         if isr.len() < replicas.len() =>
                     {
-                        let is_own = self
-                            .variant
-                            .topics
-                            .iter()
-                            .any(|topic| topic.name == topic_of(&partition.name));
-                        if is_own {
-                            short.insert(partition.name);
+                        let mut topics = self.variant.topics.iter();
+                        if topics.any(|topic| topic.name == topic_of(&partition.name)) {
+                            short.entry(partition.name).or_insert(event.at);
                         }
                     }
                     ControllerEvent::PartitionChanged { partition, .. }
@@ -502,11 +482,11 @@ impl<'a> Run<'a> {
                 }
             }
 
-            if !short.is_empty() {
-                time += next.at.since(event.at);
+            if let Some(since) = short.values().min() {
+                longest = longest.max(next.at.since(*since));
             }
         }
-        time.as_millis() as u64
+        longest.as_millis() as u64
     }
 
     fn length(&self, events: Range<usize>) -> Duration {

@@ -13,29 +13,21 @@ use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::writes::Sends;
-use super::{RecordId, Run};
-
-/// A record that waits for longer than this many seconds is late.
-const LATE_S: f64 = 20.0;
+use super::{RecordId, Run, grouped};
 
 /// The metrics of all groups. Throughout this module, a `usize` is the index of an event.
 #[derive(Default)]
 pub struct Reads {
-    pub unread_ms: Option<u64>,
+    pub stall_ms: Option<u64>,
     pub unprocessed: u64,
     pub delay_ms: u64,
-    pub late_ms: u64,
     pub processed: u64,
     pub reprocessed: u64,
     pub dead_lettered: u64,
     pub lag: u64,
     /// These two bounds do not rely on offsets, see [`Reads::add_bounds`].
     pub least_lag: u64,
-    pub least_unread_ms: u64,
-    /// The records that some group has processed again, and the offsets of those that have no
-    /// value.
-    pub repeated: FxHashSet<RecordId>,
-    pub repeated_foreign: FxHashSet<(Name, i64)>,
+    pub least_stall_ms: u64,
     /// The records that groups have passed, which includes the exhausted ones.
     pub skipped: u64,
     /// The passed records that a share consumer has got for the last time, and has not given up.
@@ -92,7 +84,7 @@ impl Reads {
         }
 
         self.least_lag = self.least_lag.max(lag(&waits));
-        self.least_unread_ms = self.least_unread_ms.max(group.unread_ms(run, &waits));
+        self.least_stall_ms = self.least_stall_ms.max(group.stall_ms(run, &waits));
     }
 
     fn add_counts(&mut self, group: &Group<'_>) {
@@ -107,8 +99,6 @@ impl Reads {
             };
         }
         self.reprocessed += (values.len() + foreign.len()) as u64;
-        self.repeated.extend(values);
-        self.repeated_foreign.extend(foreign);
         self.dead_lettered += group.dead_letters.len() as u64;
     }
 
@@ -146,12 +136,7 @@ impl Reads {
     /// Measures the time from the send of each processed record to its processing.
     fn add_delays(&mut self, run: &Run<'_>, sends: &Sends, group: &Group<'_>) {
         for (record, processed) in &group.processed {
-            if let Some((wish, placed)) = sends.wanted.get(record) {
-                let waited =
-                    run.trace[*processed].at.since(run.trace[group.started.max(*placed)].at);
-                if waited.as_secs_f64() > LATE_S {
-                    self.late_ms = self.late_ms.max(waited.as_millis() as u64);
-                }
+            if let Some((wish, _)) = sends.wanted.get(record) {
                 self.delay_ms =
                     self.delay_ms.max(run.trace[*processed].at.since(*wish).as_millis() as u64);
             }
@@ -211,7 +196,7 @@ impl Reads {
         }
 
         self.lag = self.lag.max(lag(&waits));
-        self.unread_ms = self.unread_ms.max(Some(group.unread_ms(run, &waits)));
+        self.stall_ms = self.stall_ms.max(Some(group.stall_ms(run, &waits)));
     }
 }
 
@@ -412,14 +397,19 @@ impl<'a> Group<'a> {
         }
     }
 
-    fn unread_ms(&self, run: &Run<'_>, waits: &[(RecordId, Range<usize>)]) -> u64 {
-        let finished: Vec<usize> =
-            self.processed.values().chain(self.dead_letters.values()).copied().collect();
-        let longest = run
-            .stretches(waits.iter().map(|(_, wait)| wait.clone()), &finished)
-            .into_iter()
-            .map(|stretch| run.length(stretch))
-            .max();
+    fn stall_ms(&self, run: &Run<'_>, waits: &[(RecordId, Range<usize>)]) -> u64 {
+        let processed = self.processed.iter().map(|((partition, _), at)| (*partition, *at));
+        let letters = self.dead_letters.iter().map(|((partition, _), at)| (*partition, *at));
+        let finished = grouped(processed.chain(letters));
+        let waits = waits.iter().map(|((partition, _), wait)| (*partition, wait.clone()));
+
+        let mut longest = None;
+        for (partition, own) in grouped(waits) {
+            let progress = finished.get(&partition).map_or(&[][..], Vec::as_slice);
+            for stretch in run.stretches(own.into_iter(), progress) {
+                longest = longest.max(Some(run.length(stretch)));
+            }
+        }
         longest.map_or(0, |time| time.as_millis() as u64)
     }
 

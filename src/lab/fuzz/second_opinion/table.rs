@@ -36,7 +36,6 @@ pub fn check(run: &JudgedRun) -> Option<Failure> {
         ),
         (DeadLettered, groups.dead_lettered),
         (Lag, readings.iter().map(|reading| reading.lag).max().unwrap_or(0)),
-        (WriteOutage, run.metrics.pauses.sum_ms),
     ];
     for (metric, count) in on_source {
         let failure = differs(metric.name(), run.metrics.shown_in(View::SOURCE, metric), count);

@@ -8,7 +8,13 @@ use super::story::{Story, told};
 
 /// The metrics if the run ended now.
 fn metrics(story: &Story) -> GroupMetrics {
-    story.state.groups.metrics(story.now).expect("there is a group")
+    story.state.groups.metrics(story.now).remove(0)
+}
+
+/// The time without an owner of each partition, in milliseconds.
+fn unowned(story: &Story) -> Vec<u128> {
+    let length = |it: &std::ops::Range<faultline_world::Time>| it.end.since(it.start).as_millis();
+    metrics(story).unowned.iter().map(|(_, all)| all.iter().map(length).sum()).collect()
 }
 
 fn skipped(story: &Story) -> usize {
@@ -43,7 +49,7 @@ fn time_without_an_owner_counts_from_the_first_full_assignment_to_the_end() {
     );
     story.state.groups.end(story.now);
     story.also("at 400; c2 releases in=orders-1");
-    assert_eq!((metrics(&story).unowned_ms, metrics(&story).rebalances), (57, 3));
+    assert_eq!((unowned(&story), metrics(&story).rebalances), (vec![7, 50], 3));
 }
 
 #[test]
@@ -52,7 +58,7 @@ fn time_without_a_topic_is_no_time_without_an_owner() {
         "healthy; c1 subscribes; c1 owns 1; delete; c1 releases; at 100; isr 1/0 1 in=orders#2-0; \
          at 107; c1 owns 2",
     );
-    assert_eq!(metrics(&story).unowned_ms, 7);
+    assert_eq!(unowned(&story).iter().sum::<u128>(), 7);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{remedy_text, text_of};
-use crate::harm_line::{first_line, why_lag_stays};
+use crate::harm_line::first_line;
 use crate::story::Worded;
 use crate::{JudgedRun, Language, Metric};
 
@@ -75,8 +75,7 @@ fn cause(run: &JudgedRun, language: Language) -> Option<String> {
     let story = run.first_story();
     let why = story
         .filter(|story| has_known_cause(story))
-        .and_then(|story| Worded::new(story, language).mechanism())
-        .or_else(|| why_lag_stays(run, language))?;
+        .and_then(|story| Worded::new(story, language).mechanism())?;
 
     let mut sentences = vec![why];
     let needs = run.needs_of(run.first_occurrence(), story);

@@ -33,7 +33,7 @@ pub use self::json::{AnswerJson, LineJson, answer};
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use self::verdict::name_of;
 pub(crate) use self::verdict::{Results, found, limit_of};
-use crate::harm_line::{mode_text, why_lag_stays};
+use crate::harm_line::mode_text;
 use crate::headline::{attention, has_lag_of_markers, is_harmless, variant_name};
 use crate::mirror::amounts_across;
 use crate::phrases::{command_of, run_arguments, spaced};
@@ -64,6 +64,8 @@ pub struct Answer {
     /// Signs that the scenario does not test what its author intended.
     notes: Vec<String>,
     why: Option<Why>,
+    /// Those of the failed expectations after the first.
+    further_whys: Vec<Why>,
     timeline: Option<Timeline>,
     /// The faults that the harm needs, if experiments have found them.
     needs: Option<String>,
@@ -147,6 +149,7 @@ impl Answer {
             problems: problems(run, all, language),
             notes: notes(run, all, language),
             why,
+            further_whys: further_whys(run, language),
             timeline,
             needs: needs(run, language),
             fix: Fix::of(run, language),
@@ -265,15 +268,16 @@ fn qualifiers(
 ) -> Vec<String> {
     let mut parts = Vec::new();
     if let Some(first) = run.first_occurrence() {
-        let name = match run.question {
-            Some(question) if question.harm == Some(first.harm) => question.metric,
-            _ => verdict::name_of(first.harm),
-        };
+        let asked = run.question.filter(|question| question.harm == Some(first.harm));
+        let name = asked.map_or(verdict::name_of(first.harm), |question| question.metric);
+        let failed = run.conclusion.expectations.iter().find(|it| it.has_failed());
+        let place = asked.and(failed).map(|it| it.place(language)).unwrap_or_default();
 
         let mut harmful = results.rows().into_iter().filter(|row| row.tone > Tone::Good).peekable();
-        let is_only_one = harmful.peek().is_some() && harmful.all(|row| row.name == name);
+        let is_only_one =
+            harmful.peek().is_some() && harmful.all(|row| row.name == format!("{name}{place}"));
         if !is_only_one {
-            parts.push(language.say("metric-name", json!({ "name": name })));
+            parts.push(language.say("metric-name", json!({ "name": name })) + &place);
         }
     }
     parts.extend(names_among(run, all, language));
@@ -330,8 +334,8 @@ fn notes(run: &JudgedRun, all: &[JudgedRun], language: Language) -> Vec<String> 
             notes.push(language.say(message, json!({ "names": names })));
         }
     }
-    if has_lag_of_markers(run) && why_lag_stays(run, language).is_none() {
-        notes.push(language.plain("remark-markers"));
+    if has_lag_of_markers(run) {
+        notes.push(language.plain("lag-of-markers"));
     }
 
     // Most clusters before Kafka 4.0 have ZooKeeper, so their users must hear that the run has
@@ -356,14 +360,45 @@ fn why(run: &JudgedRun, qualifiers: &[String], language: Language) -> Option<Why
     }
 
     let title = qualified(language.plain("why"), qualifiers, language);
-    if let Some(text) = why_lag_stays(run, language) {
-        return Some(Why { title, text });
-    }
 
     // The story of a user's program follows the answer, in place of a timeline.
     let story = run.first_story()?;
     let lines = if run.program_story().is_some() { &[] } else { &story.timeline.lines[..] };
     mechanism(run, title, lines, language)
+}
+
+/// A mode that an earlier Why has described gets only its name.
+fn further_whys(run: &JudgedRun, language: Language) -> Vec<Why> {
+    let mut described = Vec::from_iter(run.first_story().and_then(|story| story.mode));
+    let mut whys = Vec::new();
+    for (index, story) in &run.further_stories {
+        let Some(mode) = story.mode else { continue };
+        let expectation = &run.conclusion.expectations[*index];
+        let name = language.say("metric-name", json!({ "name": expectation.name }));
+        let title =
+            qualified(language.plain("why"), &[name + &expectation.place(language)], language);
+
+        let mut sentences = Vec::new();
+        if !described.contains(&mode) {
+            sentences.extend(Worded::new(story, language).mechanism());
+            described.push(mode);
+        }
+        sentences.extend(explained_part(story, language));
+        whys.push(Why {
+            title: title + &language.plain("colon") + &mode_text(mode.name(), mode, language),
+            text: language.paragraph(sentences),
+        });
+    }
+    whys
+}
+
+/// Says how much of a wait its mode explains, if that is less than 80 %.
+fn explained_part(story: &Explanation, language: Language) -> Option<String> {
+    let WaitShare { part_ms, whole_ms } = story.share?;
+    if part_ms * 10 >= whole_ms * 8 {
+        return None;
+    }
+    Some(language.say("explains-part", json!({ "amount": part_ms, "whole": whole_ms })))
 }
 
 /// Explanations need events that Kafka does not show. The model's explanation stands in if the two
@@ -407,12 +442,7 @@ fn mechanism(run: &JudgedRun, title: String, lines: &[Line], language: Language)
     };
 
     let mut sentences = Vec::from_iter(Worded::new(story, language).mechanism_beside(lines));
-    if let Some(WaitShare { part_ms, whole_ms }) = story.share
-        && part_ms * 10 < whole_ms * 8
-    {
-        sentences
-            .push(language.say("explains-part", json!({ "amount": part_ms, "whole": whole_ms })));
-    }
+    sentences.extend(explained_part(story, language));
 
     let title = title + &language.plain("colon") + &name;
     Some(Why { title, text: language.paragraph(sentences) })

@@ -69,10 +69,10 @@ impl Answer {
         text
     }
 
-    /// Why, after an empty line.
+    /// Each Why, after an empty line.
     fn why_text(&self, look: Look) -> String {
         let mut text = String::new();
-        if let Some(why) = &self.why {
+        for why in self.why.iter().chain(&self.further_whys) {
             text.push('\n');
             look.write(&mut text, "1", &why.title);
             if !why.text.is_empty() {

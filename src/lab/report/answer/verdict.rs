@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Tone;
 use crate::headline::variant_name;
 use crate::phrases::spaced;
-use crate::{Check, ExpectationReport, Harm, JudgedRun, Language, Metric, Verdict};
+use crate::{Check, ExpectationReport, Harm, JudgedRun, Language, Metric, Verdict, View};
 
 /// A table has at most this many columns, apart from those of harm to records.
 const COLUMNS_MAX: usize = 3;
@@ -85,7 +85,7 @@ impl Results {
         let own = variants.iter().find(|runs| runs[0].label == label).expect("it is among all");
         let of_whole_run = tallies(own).into_iter().map(|tally| tally.worst);
         let mut shown =
-            Vec::from_iter(of_whole_run.filter(|it| it.topic.is_none()).map(|it| it.name));
+            Vec::from_iter(of_whole_run.filter(|it| !it.is_of_part()).map(|it| it.name));
 
         if let [runs] = variants[..] {
             let mut rows = expectation_rows(runs, &[], language);
@@ -195,20 +195,14 @@ fn harm_row(runs: &[JudgedRun], harm: Harm, language: Language) -> Row {
     let name = name_of(harm).to_owned();
     let text = language.say("row-value", json!({ "name": name, "value": value }));
     let row = Row { mark: "", tone: Tone::Harm, name, value, remark, text };
-    row.with_model(worst, name_of(harm), None, language)
+    row.with_model(worst, name_of(harm), View::SOURCE, language)
 }
 
 impl Row {
     /// Adds the model's range of a metric, if the run is one on Kafka.
-    fn with_model(
-        mut self,
-        run: &JudgedRun,
-        name: &str,
-        topic: Option<&str>,
-        language: Language,
-    ) -> Row {
+    fn with_model(mut self, run: &JudgedRun, name: &str, view: View, language: Language) -> Row {
         let model = run.recording.model.as_ref();
-        let Some(range) = model.and_then(|model| model.range(name, topic)) else { return self };
+        let Some(range) = model.and_then(|model| model.range(name, view)) else { return self };
 
         let is_time = name.parse().is_ok_and(Metric::is_time);
         let [least, most] = [range.start(), range.end()].map(|it| in_unit(is_time, *it, language));
@@ -236,7 +230,7 @@ fn plain_rows(runs: &[JudgedRun], language: Language) -> Vec<Row> {
             let value = cell(runs, metric, language);
             let text = language.say("row-value", json!({ "name": name, "value": value }));
             let row = Row { mark: "", tone: Tone::Plain, name, value, remark: String::new(), text };
-            rows.push(row.with_model(&runs[0], metric.name(), None, language));
+            rows.push(row.with_model(&runs[0], metric.name(), View::SOURCE, language));
         }
     }
     rows
@@ -255,7 +249,7 @@ fn tallies(runs: &[JudgedRun]) -> Vec<Tally<'_>> {
     let mut results: IndexMap<_, Vec<(&ExpectationReport, &JudgedRun)>> = IndexMap::new();
     for run in runs {
         for it in &run.conclusion.expectations {
-            let key = (it.name, &it.topic, it.cluster, &it.expected);
+            let key = (it.name, &it.topic, &it.group, it.cluster, &it.expected);
             results.entry(key).or_default().push((it, run));
         }
     }
@@ -285,9 +279,8 @@ fn expectation_rows(runs: &[JudgedRun], columns: &[Metric], language: Language) 
 
     let mut rows = Vec::new();
     for tally in &tallies {
-        let ExpectationReport { name: metric, topic, .. } = tally.worst;
         let row = tally.row(columns, language);
-        rows.push(row.with_model(tally.run, metric, topic.as_deref(), language));
+        rows.push(row.with_model(tally.run, tally.worst.name, tally.worst.view, language));
     }
 
     for name in IndexSet::<&String>::from_iter(&runs[0].conclusion.not_observed) {
@@ -328,7 +321,7 @@ impl Tally<'_> {
         }
 
         let is_in_column = seeds == 1
-            && worst.topic.is_none()
+            && !worst.is_of_part()
             && worst.cluster.is_none()
             && worst.metric.is_some_and(|metric| columns.contains(&metric));
         let is_implied = worst.check == Check::Met && worst.compare == Comparison::Eq;
@@ -341,7 +334,7 @@ impl Tally<'_> {
         };
 
         let semicolon = language.plain("semicolon");
-        let is_whole_loss = worst.metric == Some(Metric::Lost) && worst.topic.is_none();
+        let is_whole_loss = worst.metric == Some(Metric::Lost) && !worst.is_of_part();
         Row {
             mark,
             tone,
@@ -404,7 +397,7 @@ fn columns(variants: &[&[JudgedRun]]) -> Vec<Metric> {
     let failed = expectations().filter(|it| it.has_failed());
     for expectation in failed.chain(expectations().filter(|it| it.is_positive && is_about_harm(it)))
     {
-        if expectation.topic.is_none() && expectation.cluster.is_none() {
+        if !expectation.is_of_part() && expectation.cluster.is_none() {
             metrics.extend(expectation.metric);
         }
     }

@@ -10,6 +10,7 @@ use faultline_scenario::{Role, Variant, Workload};
 use faultline_timeline::Timeline;
 use faultline_timeline::retention::{EVENTS_MAX, Retention};
 use faultline_trace::outcome::{Contents, GroupMetrics, LogFiles};
+use faultline_world::name::Name;
 use faultline_world::sim::{Frames, SimDisk, Simulation};
 
 use super::RunOptions;
@@ -129,16 +130,14 @@ pub(super) fn into_outcome(finished: Finished, variant: &Variant, seed: u64) -> 
     }
 }
 
-/// The totals of all groups, or `None` if there are no groups.
-fn group_metrics(variant: &Variant, state: &RunState) -> Option<GroupMetrics> {
-    let has_share_members = variant.share_members().next().is_some();
-    let of_judge = match state.cluster.groups.metrics(state.timeline.now()) {
-        Some(metrics) => metrics,
-        None if has_share_members => {
-            GroupMetrics { are_all_shared: true, ..GroupMetrics::default() }
+/// The metrics of the consumer groups, and those of the share groups.
+fn group_metrics(variant: &Variant, state: &RunState) -> Vec<GroupMetrics> {
+    let mut all = state.cluster.groups.metrics(state.timeline.now());
+    for workload in variant.workloads.iter().filter(|it| it.sharing().is_some()) {
+        let group = Name::of(&workload.membership().expect("it is a member").group);
+        if all.iter().all(|known| known.group != group) {
+            all.push(GroupMetrics::new(group, true));
         }
-        None => return None,
-    };
-
-    Some(state.timeline.complete_metrics(of_judge))
+    }
+    all
 }

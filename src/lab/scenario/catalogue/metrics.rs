@@ -39,7 +39,7 @@ pub struct UsualMetric {
 }
 
 /// The metrics with which the reference begins. The hint for an unknown metric names them too.
-pub const USUAL_METRICS: [UsualMetric; 12] = [
+pub const USUAL_METRICS: [UsualMetric; 14] = [
     UsualMetric {
         name: "lost",
         question: "Did Kafka lose records that their producers believe to be written?",
@@ -56,7 +56,15 @@ pub const USUAL_METRICS: [UsualMetric; 12] = [
     UsualMetric { name: "write-outage", question: "For how long could producers not write?" },
     UsualMetric {
         name: "stall",
-        question: "For how long did a group stand still while records waited?",
+        question: "For how long did a group stand still in a partition while records waited?",
+    },
+    UsualMetric {
+        name: "processing-delay",
+        question: "How old was a record at most when it was processed?",
+    },
+    UsualMetric {
+        name: "recovery",
+        question: "How long after the first fault was the backlog gone?",
     },
     UsualMetric {
         name: "lag",
@@ -66,45 +74,28 @@ pub const USUAL_METRICS: [UsualMetric; 12] = [
     UsualMetric { name: "throughput", question: "How many records were acknowledged per second?" },
 ];
 
-/// The metrics that are also counted for each topic.
-pub const TOPIC_METRICS: &[&str] = &[
-    "sent",
-    "acked",
-    "failed",
-    "aborted",
-    "unknown",
-    "read",
-    "lost",
-    "unreadable-records",
-    "deleted",
-    "compacted",
-    "sent-and-missing",
-    "duplicated",
-    "distinct",
-    "redundant",
-    "processed",
-    "reprocessed",
-    "skipped",
-    "dead-lettered",
-    "exhausted",
-    "unprocessed",
-    "lag",
-    "processing-delay",
-    "overtaken",
-    "write-outage",
-    "longest-write-outage",
-    "stall",
-    "latency",
-    "repeated",
-    "unconfirmed",
-];
+/// The metrics of writing and storing, which each topic has.
+const OF_TOPICS: &str = "sent acked failed aborted unknown read lost unreadable-records deleted \
+    compacted duplicated distinct redundant write-outage latency throughput under-replicated \
+    read-delay total-write-outage";
+
+/// The metrics of a group as a whole.
+const OF_GROUPS: &str =
+    "failed-commits commit-outage rebalances rebalancing recovery windows broken-windows";
+
+/// The metrics that each topic and each group has.
+const OF_BOTH: &str = "processed reprocessed skipped dead-lettered exhausted unprocessed reordered \
+    lag committed-lag processing-delay stall total-unowned fatal-error hung";
 
 /// The metrics that are also counted on the target of a mirror.
 pub const TARGET_METRICS: &[&str] =
     &["lost", "duplicated", "failed", "skipped", "reprocessed", "unprocessed"];
 
 /// The names that metrics have had, each with the present one. `[expect]` accepts them with a note.
-pub const FORMER_METRICS: [(&str, &str); 14] = [
+pub const FORMER_METRICS: [(&str, &str); 17] = [
+    ("unowned", "total-unowned"),
+    ("longest-write-outage", "write-outage"),
+    ("out-of-order", "reordered"),
     ("gone", "lost"),
     ("duplicate", "duplicated"),
     ("unavailable", "write-outage"),
@@ -121,6 +112,23 @@ pub const FORMER_METRICS: [(&str, &str); 14] = [
     ("failover-unconfirmed", "failed"),
 ];
 
+/// The metrics that no longer exist, each with what to use.
+pub const DELETED_METRICS: [(&str, &str); 8] = [
+    ("stalled", "use `stall`"),
+    ("late", "use `processing-delay`"),
+    ("repeated", "use `duplicated` for copies in the log, and `reprocessed` for repeated work"),
+    ("overtaken", "use `reordered`. Kafka keeps no order between records without a common key"),
+    ("sent-and-missing", "use `lost` with acks=0, and otherwise `failed`"),
+    ("unconfirmed", "use `failed`, or `unknown`"),
+    ("final-lag", "use `unprocessed`. The answer says if markers leave a lag"),
+    ("read-from-followers", "use `read`. The JSON has the count as `read_from_followers`"),
+];
+
+/// Says what to use in place of a metric that no longer exists.
+pub fn replacement_of(name: &str) -> Option<&'static str> {
+    DELETED_METRICS.iter().find(|(deleted, _)| *deleted == name).map(|(_, advice)| *advice)
+}
+
 /// Returns the metric with this present or former name.
 pub fn metric_info(name: &str) -> Option<MetricInfo> {
     let renamed = FORMER_METRICS.iter().find(|(former, _)| *former == name);
@@ -129,6 +137,21 @@ pub fn metric_info(name: &str) -> Option<MetricInfo> {
 }
 
 impl MetricInfo {
+    /// Whether `"topic=NAME"` can select it.
+    pub fn is_of_topics(&self) -> bool {
+        OF_TOPICS.split(' ').chain(OF_BOTH.split(' ')).any(|name| name == self.name)
+    }
+
+    /// Whether `"group=NAME"` can select it.
+    pub fn is_of_groups(&self) -> bool {
+        OF_GROUPS.split(' ').chain(OF_BOTH.split(' ')).any(|name| name == self.name)
+    }
+
+    /// Whether it is the name of an anomaly or of a rule.
+    pub fn is_check(&self) -> bool {
+        matches!(self.kind, MetricKind::Anomaly | MetricKind::Violation)
+    }
+
     /// Formats a value as files write it: `500`, `30s`.
     pub fn format_value(&self, value: u64) -> String {
         match self.kind {

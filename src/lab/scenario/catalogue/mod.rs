@@ -38,8 +38,8 @@ mod workload;
 pub(crate) use cluster::{CLOCK, CLUSTER, LINK, MIRROR, TOLERATE, TOP, TOPIC};
 pub(crate) use fault::FAULT;
 pub use metrics::{
-    FORMER_METRICS, METRICS, MetricInfo, MetricKind, TARGET_METRICS, TOPIC_METRICS, USUAL_METRICS,
-    metric_info,
+    FORMER_METRICS, METRICS, MetricInfo, MetricKind, TARGET_METRICS, USUAL_METRICS, metric_info,
+    replacement_of,
 };
 pub(crate) use workload::{Client, WORKLOAD, workload_keys};
 

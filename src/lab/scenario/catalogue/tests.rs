@@ -14,22 +14,39 @@ use crate::{METRICS, MetricInfo, MetricKind, disk};
 const PATH: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/scenario-reference.md");
 
+const CHECKS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/checks.md");
+
 #[test]
 fn the_tables_of_the_reference_are_those_of_the_catalogue() {
-    let old = std::fs::read_to_string(PATH).expect("the reference is shipped");
+    check_page(PATH, tables());
+
+    let checks = |kind| {
+        let own = METRICS.iter().filter(|metric| metric.kind == kind);
+        markdown(["Name", "Counts"], own.map(|it| [code([it.name]), it.description.to_owned()]))
+    };
+    let anomalies = ("anomalies".to_owned(), checks(MetricKind::Anomaly));
+    check_page(
+        CHECKS_PATH,
+        vec![anomalies, ("violations".to_owned(), checks(MetricKind::Violation))],
+    );
+}
+
+fn check_page(path: &str, tables: Vec<(String, String)>) {
+    let old = std::fs::read_to_string(path).expect("the reference is shipped");
+    assert_eq!(old.matches("<!-- generated: ").count(), tables.len(), "a marker has no table");
+
     let mut new = old.clone();
-    for (name, table) in tables() {
+    for (name, table) in tables {
         let marker = format!("<!-- generated: {name} -->\n");
         let start = new.find(&marker).unwrap_or_else(|| panic!("the reference lacks {marker}"))
             + marker.len();
         let length = new[start..].find("<!-- end -->").expect("a generated table has an end");
         new.replace_range(start..start + length, &format!("\n{table}\n"));
     }
-    assert_eq!(old.matches("<!-- generated: ").count(), tables().len(), "a marker has no table");
     if new != old {
         let command = "FAULTLINE_BLESS=1 cargo test -p faultline-scenario reference";
         assert!(std::env::var_os("FAULTLINE_BLESS").is_some(), "the reference is stale: {command}");
-        std::fs::write(PATH, new).expect("the reference is writable");
+        std::fs::write(path, new).expect("the reference is writable");
     }
 }
 
@@ -65,9 +82,7 @@ fn tables() -> Vec<(String, String)> {
         ("fault", keys(FAULT.keys.iter().filter(is_common))),
         ("keys of actions", keys(FAULT.keys.iter().filter(|key| !is_common(key)))),
         ("usual metrics", usual_metrics()),
-        ("metrics", metrics(&[MetricKind::Count, MetricKind::Millis])),
-        ("anomalies", metrics(&[MetricKind::Anomaly])),
-        ("violations", metrics(&[MetricKind::Violation])),
+        ("metrics", metrics()),
         ("defects", markdown(["Defect", "What it does"], defects)),
     ];
     let families = FAMILIES.map(|(family, entries)| (format!("{family} faults"), actions(entries)));
@@ -112,19 +127,20 @@ fn usual_metrics() -> String {
     markdown(["Metric", "Question"], rows)
 }
 
-fn metrics(kinds: &[MetricKind]) -> String {
-    let chosen = METRICS.iter().filter(|metric| kinds.contains(&metric.kind));
-    markdown(["MetricInfo", "Kind", "Counts"], chosen.map(metric_row))
+fn metrics() -> String {
+    let chosen = METRICS.iter().filter(|metric| !metric.is_check());
+    markdown(["Metric", "Kind", "For", "Meaning"], chosen.map(metric_row))
 }
 
-fn metric_row(metric: &MetricInfo) -> [String; 3] {
-    let kind = match metric.kind {
-        MetricKind::Anomaly => "anomaly",
-        MetricKind::Violation => "violation",
-        MetricKind::Count => "count",
-        MetricKind::Millis => "time",
+fn metric_row(metric: &MetricInfo) -> [String; 4] {
+    let kind = if metric.kind == MetricKind::Millis { "time" } else { "count" };
+    let parts = match (metric.is_of_topics(), metric.is_of_groups()) {
+        (true, true) => "topic, group",
+        (true, false) => "topic",
+        (false, true) => "group",
+        (false, false) => "the run",
     };
-    [code([metric.name]), kind.to_owned(), metric.description.to_owned()]
+    [code([metric.name]), kind.to_owned(), parts.to_owned(), metric.description.to_owned()]
 }
 
 fn actions(entries: &[ActionSyntax]) -> String {

@@ -58,7 +58,8 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
     for variant in variants.iter().filter(|variant| variant.mirror.is_some() || !root.has("mirror"))
     {
         let wrong = |expected: &Expectation| {
-            wrong_metric(&expected.metric, (expected.cluster, expected.topic.as_deref()), variant)
+            let part = expected.topic.as_deref().or(expected.group.as_deref());
+            wrong_metric(&expected.metric, (expected.cluster, part), variant)
         };
         for why in variant.expect.iter().filter_map(wrong) {
             diagnostics
@@ -113,10 +114,11 @@ pub fn check(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnos
 }
 
 /// Says why an expectation cannot be measured on the cluster that it is about. After a failover
-/// that is the target, because the source alone would pass although records were harmed.
+/// that is the target, because the source alone would pass although records were harmed. `part` is
+/// the topic or the group that it names.
 pub fn wrong_metric(
     name: &str,
-    (cluster, topic): (Option<Side>, Option<&str>),
+    (cluster, part): (Option<Side>, Option<&str>),
     variant: &Variant,
 ) -> Option<String> {
     let metric = metric_info(name)?;
@@ -134,7 +136,7 @@ pub fn wrong_metric(
     let is_on_target = cluster.map_or(variant.failover().is_some(), |side| side == Side::Target);
     let is_counted = is_of_mirror
         || metric.kind == MetricKind::Violation
-        || (topic.is_none() && TARGET_METRICS.contains(&metric.name));
+        || (part.is_none() && TARGET_METRICS.contains(&metric.name));
     if !is_on_target || is_counted {
         return None;
     }
@@ -142,7 +144,7 @@ pub fn wrong_metric(
     Some(format!(
         "`{name}`{} counts only on the source, which \"cluster=source\" selects. The target \
              has {}, rpo and rto",
-        if topic.is_some() { " of one topic" } else { "" },
+        if part.is_some() { " of one topic or group" } else { "" },
         TARGET_METRICS.join(", ")
     ))
 }

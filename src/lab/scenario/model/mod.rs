@@ -343,9 +343,10 @@ fn shorter_retention(one: i64, other: i64) -> i64 {
 pub struct Expectation {
     /// The name of one of the [`METRICS`](crate::METRICS). The value of a time is in milliseconds.
     pub metric: String,
-    /// Only the records of this topic count. The metric is then one of the
-    /// [`TOPIC_METRICS`](crate::TOPIC_METRICS).
+    /// Only the records of this topic count.
     pub topic: Option<String>,
+    /// Only this group counts. An expectation names a topic or a group, and never both.
+    pub group: Option<String>,
     /// Only this cluster of a mirror counts. Otherwise the one on which the clients end does.
     pub cluster: Option<Side>,
     pub compare: Comparison,

@@ -331,10 +331,12 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
     out
 }
 
-/// Returns the parts of a selector that name the expectation's topic and cluster.
+/// Returns the parts of a selector that name the expectation's topic, group and cluster.
 fn pins(expectation: &Expectation) -> Vec<String> {
     let topic = expectation.topic.iter().map(|topic| format!("topic={topic}"));
-    Vec::from_iter(topic.chain(expectation.cluster.map(|side| format!("cluster={}", side.name()))))
+    let group = expectation.group.iter().map(|group| format!("group={group}"));
+    let cluster = expectation.cluster.map(|side| format!("cluster={}", side.name()));
+    topic.chain(group).chain(cluster).collect()
 }
 
 /// Formats one metric of a table. An exact count is a number, and everything else is a string with

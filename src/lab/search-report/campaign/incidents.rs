@@ -201,8 +201,8 @@ impl Printer {
 }
 
 fn subject(expected: &Expectation) -> String {
-    match &expected.topic {
-        Some(topic) => format!("{} in {topic}", expected.metric),
+    match expected.topic.as_ref().or(expected.group.as_ref()) {
+        Some(part) => format!("{} in {part}", expected.metric),
         None => expected.metric.clone(),
     }
 }

@@ -59,11 +59,13 @@ check-obstacle = {$kind ->
         [1] record
        *[other] records
         } could not be read
+    [no-fault] no fault happened
+    [backlog-outlasts-load] the producers stopped before the backlog was gone
     [faults-too-late] every fault began after all work had ended
     [never-ended] that time had not ended when the run did
     [group-not-done] group {$group} had not finished its work when the run ended
     [share-group-unseen] the checks on polls do not see share consumers
-    [keys-may-move] keys may move here, because the producers share no hash or the partitions change (`out-of-order` shows the harm to a group)
+    [keys-may-move] keys may move here, because the producers share no hash or the partitions change (`reordered` shows the harm to a group)
     [not-calm] the scenario is not calm, or its run did not reach its end
     [client-hangs] a client hangs, so the run did not reach its end
    *[not-measured] nothing in this run shows it
@@ -71,6 +73,9 @@ check-obstacle = {$kind ->
 expectation-place = {$topic ->
     [null] {""}
    *[other] {" "}in topic {$topic}
+    }{$group ->
+    [null] {""}
+   *[other] {" "}in group {$group}
     }{$cluster ->
     [null] {""}
    *[other] {" "}on the {$cluster}
@@ -332,7 +337,6 @@ incident-replicas = {$amount ->
 incident-panel =
     .faults = Faults
     .write-outage = Write outage
-    .longest-write-outage = Longest write outage
     .stall = Longest stall of a group
     .read-delay = Longest wait of a reader
     .commit-outage = Longest time without a commit
@@ -353,8 +357,23 @@ incident-panel =
     .under-replicated-metric = nearest: UnderReplicatedPartitions
     .offline = Offline partitions
     .committed-lag = Total consumer lag
-    .lag = Records that wait
+    .under-min-isr = Partitions below min ISR
+    .all-partitions = waiting records of all partitions
     .disk = Used space, kB
+
+incident-lag = Lag of {$group}
+
+## The table of topics and groups
+
+parts =
+    .name = {""}
+    .topic = topic
+    .group = group
+    .losses = Losses
+    .wait = Longest wait
+    .lag = Peak lag of a partition
+    .recovery = Recovery
+parts-rest = {$amount} more are in report.json.
 
 ## The chart of an assessment
 

@@ -417,7 +417,7 @@ damage = {$harm ->
     [write-outage] A write outage of {DURATION($amount)}
     [stall] A stall of {DURATION($amount)}
     [commit-outage] Failed commits for {DURATION($amount)}
-    [late] A record waited {DURATION($amount)} for its group
+    [processing-delay] A record waited {DURATION($amount)} for its group
     [mirror-missing] {records} missing on the target
     [mirror-aborted] {records} aborted but copied
     [mirror-extra] {records} only on the target
@@ -600,7 +600,35 @@ closest-seed = {$has_failed ->
    *[false] At worst, {row-value}.
     }
 allowed-modes = These settings still allow: {$modes}.
-metric-is = The metric {$metric} is {$value}{$variant ->
+metric-sentence = {$metric ->
+    [sent] Producers sent {records}
+    [acked] {$amount} sends were acknowledged
+    [failed] {$amount} sends failed
+    [unknown] {$amount} sends had no certain outcome
+    [read] The final read found {records}
+    [processed] {records} {were} processed
+    [lag] Up to {records} waited in one partition
+    [committed-lag] The committed offset of a partition was up to {$amount} behind
+    [failed-commits] {$amount} commits failed
+    [commit-outage] A member could not commit for {DURATION($amount)}
+    [processing-delay] A record waited {DURATION($amount)} to be processed
+    [rebalances] Partitions were rebalanced {$amount} times
+    [rebalancing] A rebalance took {DURATION($amount)}
+    [total-unowned] Partitions had no owner for {DURATION($amount)} in all
+    [total-write-outage] Writes to a partition stood still for {DURATION($amount)} in all
+    [under-replicated] A partition lacked an in-sync replica for {DURATION($amount)}
+    [write-outage] Writes to a partition stood still for {DURATION($amount)}
+    [stall] The work on a partition stood still for {DURATION($amount)}
+    [recovery] The backlog was gone {DURATION($amount)} after the first fault
+    [latency] One send in a hundred waited {DURATION($amount)} or longer
+    [throughput] Only {$amount} sends a second were acknowledged
+    [read-delay] A record stayed hidden from consumers for {DURATION($amount)}
+    [skipped] {records} {were} skipped
+    [reprocessed] {records} {were} processed again
+    [unprocessed] {records} {were} never processed
+    [reordered] {records} {were} out of order
+   *[other] The run counted {$amount} for `{$metric}`
+    }{expectation-place}{$variant ->
     [null] {""}
    *[other] {" "}with {$variant}
     }.
@@ -659,11 +687,10 @@ harmed = {$harm ->
     [unsent] Nothing was sent
     [none] Nothing was lost
     [write-outage] Producers had a write outage of {DURATION($amount)}
-    [pauses] Producers had {$pauses} write outages of up to {DURATION($longest)}, {DURATION($amount)} in all
     [stall] Group {$group} stalled for {DURATION($amount)}
     [commit-outage] Offset commits failed for {DURATION($amount)}{lag-reached}
     [written-late] A record was written late, and reached group {$group} after {DURATION($amount)}
-    [late] Group {$group} fell up to {DURATION($amount)} behind
+    [processing-delay] Group {$group} fell up to {DURATION($amount)} behind
    *[other] {damage}
     }{$variant ->
     [null] {""}
@@ -740,7 +767,7 @@ title =
     .dead-lettered = records in the dead letter topic
     .stall = the longest stall
     .aborted = aborted records
-    .late = the record that waited longest
+    .processing-delay = the record that waited longest
     .reordered = records out of order
     .overtaken = records in a different order than they were sent
     .reprocessed = reprocessed records

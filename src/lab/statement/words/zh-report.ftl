@@ -58,11 +58,13 @@ check-obstacle = {$kind ->
     [no-commit] 消费组没有提交已处理的消息，或者它是共享组
     [no-recovery] 消费组始终没有在目标集群上恢复消费
     [unreadable] 有 {$amount} 条消息无法读回
+    [no-fault] 没有发生任何故障
+    [backlog-outlasts-load] 积压尚未消除，生产者就已停止
     [faults-too-late] 所有故障都在负载结束后才开始
     [never-ended] 运行结束时，这段时间还没有结束
     [group-not-done] 运行结束时，消费组 {$group} 还没有完成工作
     [share-group-unseen] 针对 poll 的检查看不到共享组的消费者
-    [keys-may-move] 生产者的哈希方式不同或分区数有变化，key 本来就可能换分区（对消费组的影响见 `out-of-order`）
+    [keys-may-move] 生产者的哈希方式不同或分区数有变化，key 本来就可能换分区（对消费组的影响见 `reordered`）
     [not-calm] 场景不满足 `calm` 的条件，或运行没有完成
     [client-hangs] 有客户端卡住，运行没有完成
    *[not-measured] 本次运行测不到这个指标
@@ -70,6 +72,9 @@ check-obstacle = {$kind ->
 expectation-place = {$topic ->
     [null] {""}
    *[other] （Topic {$topic}）
+    }{$group ->
+    [null] {""}
+   *[other] （消费组 {$group}）
     }{$cluster ->
     [null] {""}
     [source] （源集群）
@@ -311,7 +316,6 @@ incident-replicas = {$amount ->
 incident-panel =
     .faults = 故障
     .write-outage = 写入中断
-    .longest-write-outage = 最长的写入中断
     .stall = 消费组最长的停滞
     .read-delay = 读取方最长的等待
     .commit-outage = 无法提交的最长时间
@@ -332,8 +336,23 @@ incident-panel =
     .under-replicated-metric = 最接近 UnderReplicatedPartitions
     .offline = 离线的分区
     .committed-lag = 消费积压总量
-    .lag = 等待处理的消息
+    .under-min-isr = 低于最小 ISR 的分区
+    .all-partitions = 所有分区中等待的消息
     .disk = 已用空间（kB）
+
+incident-lag = {$group} 的积压
+
+## The table of topics and groups
+
+parts =
+    .name = {""}
+    .topic = Topic
+    .group = 消费组
+    .losses = 丢失
+    .wait = 最长等待
+    .lag = 单个分区的最大积压
+    .recovery = 恢复时间
+parts-rest = 另有 {$amount} 个见 report.json。
 
 ## The chart of an assessment
 

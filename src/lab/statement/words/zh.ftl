@@ -394,7 +394,7 @@ damage = {$harm ->
     [write-outage] 写入中断 {DURATION($amount)}
     [stall] 消费停滞 {DURATION($amount)}
     [commit-outage] offset 提交连续失败 {DURATION($amount)}
-    [late] 一条消息等待消费组 {DURATION($amount)}
+    [processing-delay] 一条消息等待消费组 {DURATION($amount)}
     [mirror-missing] {records}未到达目标集群
     [mirror-aborted] {records}已中止却被复制
     [mirror-extra] {records}只存在于目标集群
@@ -501,10 +501,38 @@ lag-of-markers = 所有消息都已处理。每个事务以一个标记结束，
     按最后一条消息提交的 offset 会停在标记之前。告警阈值应容许这部分积压。
 too-rare-to-test = {$seeds} 个种子中只有 {$recurs} 个出现这种情况，不足以验证原因或对策。
 needs = 条件
-metric-is = {$variant ->
+metric-sentence = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
-    }指标 {$metric} 为 {$value}。
+    }{$metric ->
+    [sent] 生产者发送了 {$amount} 条消息
+    [acked] {$amount} 次发送得到确认
+    [failed] {$amount} 次发送失败
+    [unknown] {$amount} 次发送的结果未知
+    [read] 最终读取得到 {$amount} 条消息
+    [processed] {$amount} 条消息得到处理
+    [lag] 单个分区最多有 {$amount} 条消息在等待
+    [committed-lag] 单个分区已提交的 offset 最多落后 {$amount}
+    [failed-commits] {$amount} 次提交失败
+    [commit-outage] 一个成员有 {DURATION($amount)}无法提交
+    [processing-delay] 一条消息等待了 {DURATION($amount)}才被处理
+    [rebalances] 发生了 {$amount} 次再均衡
+    [rebalancing] 一次再均衡耗时 {DURATION($amount)}
+    [total-unowned] 各分区共有 {DURATION($amount)}无人负责
+    [total-write-outage] 一个分区的写入共中断了 {DURATION($amount)}
+    [under-replicated] 一个分区有 {DURATION($amount)}处于副本不足的状态
+    [write-outage] 一个分区的写入中断了 {DURATION($amount)}
+    [stall] 一个分区的消费停滞了 {DURATION($amount)}
+    [recovery] 积压在第一个故障发生 {DURATION($amount)}后消除
+    [latency] 百分之一的发送等待了 {DURATION($amount)}或更久
+    [throughput] 每秒只有 {$amount} 次发送得到确认
+    [read-delay] 一条消息有 {DURATION($amount)}对消费者不可见
+    [skipped] {$amount} 条消息被跳过
+    [reprocessed] {$amount} 条消息被重复处理
+    [unprocessed] {$amount} 条消息始终未被处理
+    [reordered] {$amount} 条消息乱序
+   *[other] 本次运行的 `{$metric}` 为 {$amount}
+    }{expectation-place}。
 next = 下一步
 risk = 风险
 note-label = 注意：
@@ -606,12 +634,11 @@ harmed = {$variant ->
     [rewound] 有消息被重复读取
     [unsent] 没有发出任何消息
     [none] 没有消息丢失
-    [pauses] 写入中断 {$pauses} 次，最长 {DURATION($longest)}，共 {DURATION($amount)}
     [stall] 消费组 {$group} 停滞了 {DURATION($amount)}
     [overtaken] {records}晚于同一生产者后发送的消息被处理
     [commit-outage] offset 提交连续失败 {DURATION($amount)}{lag-reached}
     [written-late] 有消息写入延迟，{DURATION($amount)}后才到达消费组 {$group}
-    [late] 消费组 {$group} 最多落后 {DURATION($amount)}
+    [processing-delay] 消费组 {$group} 最多落后 {DURATION($amount)}
    *[other] {damage}
     }。
 lag-reached = {$lag ->
@@ -670,7 +697,7 @@ title =
     .dead-lettered = 进入死信 Topic 的消息
     .stall = 最长的一次停滞
     .aborted = 被中止的消息
-    .late = 等待最久的消息
+    .processing-delay = 等待最久的消息
     .reordered = 乱序的消息
     .overtaken = 处理顺序与发送顺序不同的消息
     .reprocessed = 重复处理的消息

@@ -150,7 +150,7 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
                 .flat_map(|variant| std::mem::take(&mut variant.expect))
                 .collect();
             let is_about_order =
-                claims.is_empty() || claims.iter().any(|claim| claim.metric == "overtaken");
+                claims.is_empty() || claims.iter().any(|claim| claim.metric == "reordered");
             Outcome::Played(play(&scenario, &text, request.at, is_about_order))
         }
     };

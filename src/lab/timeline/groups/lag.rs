@@ -1,15 +1,20 @@
 //! Measures how long records waited for a group, how many waited at once, and its longest stall.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use faultline_protocol::topic_of;
 use faultline_trace::outcome::GROUP_PATIENCE;
+use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::state::{Group, Progress};
-use super::{Changes, LATE, Reading, Stall, Wait};
+use super::{GroupLag, LATE, Reading, STEPS, Stall, Wait};
 use crate::records::Record;
+use crate::writes::OUTAGE_BEYOND;
 use crate::{Moment, Timeline};
+
+/// The moments at which a record began (1) or ceased (-1) to wait.
+pub(super) type Steps = Vec<(Moment, i64)>;
 
 impl Group {
     /// The time in which a record waited for this group, as [`Stall`] defines it.
@@ -48,45 +53,11 @@ impl Group {
         Some(from..passed.map_or(exists_until, |passed| passed.min(exists_until)))
     }
 
-    /// `waits` has the partition and the wait of each record. `finished` has the moments at which
-    /// the group finished records, in their order and with their partitions.
-    pub(super) fn stall(
-        &self,
-        waits: &[(Name, Range<Moment>)],
-        finished: &[(Moment, Name)],
-    ) -> Stall {
-        let length = |of: &Range<Moment>| of.end.since(of.start);
-        let period = Group::longest_stall(waits, finished, &self.topics);
-        let longest = length(&period);
-
-        let shared = |wait: &Range<Moment>| {
-            length(&(wait.start.max(period.start)..wait.end.min(period.end)))
-        };
-        let partition = waits.iter().map(|(partition, wait)| (shared(wait), *partition)).max();
-
-        let of_topic = |topic: &Name| (*topic, Group::longest_stall(waits, finished, &[*topic]));
-        let is_long = longest > LATE + self.processing;
-        Stall {
-            group: self.name.to_string(),
-            by_topic: self.topics.iter().map(of_topic).collect(),
-            unread_ms: longest.as_millis() as u64,
-            period: partition.map(|(_, partition)| (period, partition)),
-            is_long,
-            is_harmful: is_long || (self.tolerated < LATE && longest > self.tolerated),
-        }
-    }
-
-    fn longest_stall(
-        waits: &[(Name, Range<Moment>)],
-        finished: &[(Moment, Name)],
-        topics: &[Name],
-    ) -> Range<Moment> {
-        let is_own = |partition: &Name| topics.iter().any(|topic| **topic == *topic_of(partition));
-        let finished: Vec<Moment> =
-            finished.iter().filter(|(_, partition)| is_own(partition)).map(|(at, _)| *at).collect();
-        let own = waits.iter().filter(|(partition, wait)| is_own(partition) && !wait.is_empty());
-        let mut waits: Vec<Range<Moment>> = own.map(|(_, wait)| wait.clone()).collect();
+    /// `waits` are those of the records of one partition. At `finished`, the group finished one
+    /// there.
+    fn stall(&self, mut waits: Vec<Range<Moment>>, mut finished: Vec<Moment>) -> Stall {
         waits.sort_unstable_by_key(|wait| wait.start);
+        finished.sort_unstable();
 
         // Waits that overlap become one.
         waits.dedup_by(|next, joined| {
@@ -107,17 +78,23 @@ impl Group {
                 start = until;
             }
         }
-        longest
+
+        let length = longest.end.since(longest.start);
+        let is_harmful =
+            length > LATE + self.processing || (self.tolerated < LATE && length > self.tolerated);
+        Stall { period: longest, is_harmful }
     }
 
-    /// Follows each record of a partition. At `advanced`, the group last processed a new record.
+    /// Follows each record of a partition. At `finished`, the group first processed one of them. At
+    /// `advanced`, it last processed a new record of any partition.
     pub(super) fn read(
         &self,
         timeline: &Timeline,
         partition: Name,
         records: &[Record],
+        mut finished: Vec<Moment>,
         advanced: Option<Moment>,
-    ) -> (Reading, Changes) {
+    ) -> (Reading, Steps) {
         let started = self.started.expect("a group with members has started");
         let end = timeline.end_of_reading();
         let untouched = Progress::default();
@@ -155,6 +132,8 @@ impl Group {
                 continue;
             }
 
+            reading.has_begun_late |=
+                record.written > Some(started) && progress.position.has_begun_after(record);
             let is_at_work = progress.is_at_work(offset);
             let is_uncommitted = offset >= progress.committed;
             if !timeline.may_be_in_log(record) {
@@ -177,7 +156,20 @@ impl Group {
                 is_next && self.is_advancing(timeline, partition, advanced.unwrap_or(started));
         }
 
-        let changes = self.lag_changes(timeline, records);
+        let waits = records.iter().filter(|it| it.value.is_some());
+        let waits = waits.filter_map(|it| self.wait_of(timeline, it));
+        let waits = Vec::from_iter(waits.filter(|wait| !wait.is_empty()));
+        let mut steps = Steps::with_capacity(2 * waits.len());
+        for wait in &waits {
+            steps.push((wait.start, 1));
+            if wait.end != end {
+                steps.push((wait.end, -1));
+            }
+        }
+        finished.extend(progress.dead_letters.values());
+        reading.stall = self.stall(waits, finished);
+
+        let changes = lags(&mut steps);
         reading.lag = changes.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
         let highest = changes.iter().find(|(_, lag)| *lag == reading.lag);
         if let Some(&(peak, _)) = highest {
@@ -188,29 +180,7 @@ impl Group {
                 wait_until(record, started, timeline.finished(self.name, record)?)
             });
         }
-        (reading, changes)
-    }
-
-    /// The number of these records that were waiting, at each moment at which it changed.
-    fn lag_changes(&self, timeline: &Timeline, records: &[Record]) -> Changes {
-        let mut steps: Vec<(Moment, i64)> = Vec::with_capacity(2 * records.len());
-        for record in records.iter().filter(|it| it.value.is_some() && it.sent.is_some()) {
-            let Some(wait) = self.wait_of(timeline, record).filter(|wait| !wait.is_empty()) else {
-                continue;
-            };
-            steps.push((wait.start, 1));
-            if wait.end != timeline.end_of_reading() {
-                steps.push((wait.end, -1));
-            }
-        }
-        steps.sort_unstable();
-
-        let mut lag = 0u64;
-        let changes = steps.into_iter().map(|(at, by)| {
-            lag = lag.strict_add_signed(by);
-            (at, lag)
-        });
-        changes.collect()
+        (reading, steps)
     }
 
     /// Whether the group might have got further in a partition if the run had lasted longer.
@@ -239,4 +209,68 @@ fn wait_until(record: &Record, started: Moment, until: Moment) -> Option<Wait> {
         lasted: until.since(from),
         unacked: acked.map(|acked| acked.min(until).since(from)),
     })
+}
+
+/// Sorts the steps, and returns the lag after each.
+fn lags(steps: &mut Steps) -> Vec<(Moment, u64)> {
+    steps.sort();
+
+    let mut lag = 0u64;
+    let mut lags = Vec::with_capacity(steps.len());
+    for &(at, by) in &*steps {
+        lag = lag.strict_add_signed(by);
+        lags.push((at, lag));
+    }
+    lags
+}
+
+impl Timeline {
+    /// Adds up the `steps` of all partitions of a group. `load` has the time of the first fault,
+    /// and that of the last wish to send to its topics.
+    pub(super) fn lag_of(
+        &self,
+        group: Name,
+        mut steps: Steps,
+        load: Option<(Time, Time)>,
+    ) -> GroupLag {
+        let lags = lags(&mut steps);
+        let ms = |at: Moment| self.began.map_or(0, |began| at.since(began).as_millis() as u64);
+        let step_ms = lags.last().map_or(0, |(at, _)| ms(*at)) / STEPS + 1;
+
+        let mut series = Vec::new();
+        let mut lag = 0;
+        for &(at, next) in &lags {
+            let step = (ms(at) / step_ms) as usize;
+            series.resize(step + 1, lag);
+            lag = next;
+            series[step] = lag.max(series[step]);
+        }
+        series.push(lag);
+
+        let recovery = load.and_then(|(fault, last_wish)| {
+            let recovered = recovered_at(&lags, fault)?;
+            if recovered < last_wish { Some(recovered.since(fault)) } else { None }
+        });
+        GroupLag { group, step: Duration::from_millis(step_ms), series, recovery }
+    }
+}
+
+/// The time at which a lag last returned to its peak before a fault, or `None` if it never did. It
+/// is that of the fault if the lag only rose for moments, as any lag does by chance.
+fn recovered_at(lags: &[(Moment, u64)], fault: Time) -> Option<Time> {
+    let (before, after) = lags.split_at(lags.partition_point(|(at, _)| at.at < fault));
+    let peak = before.iter().map(|(_, lag)| *lag).fold(0, u64::max);
+
+    let mut recovered = fault;
+    let mut above_since = None;
+    for &(Moment { at, .. }, lag) in after {
+        if lag > peak {
+            above_since.get_or_insert(at);
+        } else if let Some(since) = above_since.take()
+            && at.since(since) > OUTAGE_BEYOND
+        {
+            recovered = at;
+        }
+    }
+    if above_since.is_none() { Some(recovered) } else { None }
 }

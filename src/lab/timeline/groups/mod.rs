@@ -27,10 +27,8 @@ use std::time::Duration;
 
 use faultline_protocol::topic_of;
 use faultline_scenario::Variant;
-use faultline_trace::outcome::GroupMetrics;
 use faultline_world::Time;
 use faultline_world::name::Name;
-use indexmap::IndexMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
@@ -55,17 +53,14 @@ pub fn tolerated_wait(variant: &Variant, metric: Metric) -> Duration {
 }
 
 /// The number of intervals in a series of lag.
-const STEPS: u64 = 50;
-
-/// The most series of lag that a report keeps. A chart can tell no more lines apart.
-const SERIES_MAX: usize = 6;
+const STEPS: u64 = 200;
 
 /// What the groups of a run did with the records.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Consumers {
-    /// The length of an interval of [`Reading::lag_over_time`]. The first one begins with the
-    /// workloads.
-    pub step_ms: u64,
+    /// The lag of each group, in the order of the scenario.
+    #[serde(skip)]
+    pub groups: Vec<GroupLag>,
     /// The largest lag comes first.
     pub partitions: Vec<Reading>,
     /// The members that never owned a partition, although others of their group did.
@@ -74,11 +69,21 @@ pub struct Consumers {
     /// The members that never joined their consumer group after their start or planned return.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unjoined_members: Vec<String>,
-    /// The longest stall of each group.
-    pub stalls: Vec<Stall>,
 }
 
-/// The longest time in which a group had records waiting and finished none.
+/// The number of records that wait for one group, in all its partitions together.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupLag {
+    pub group: Name,
+    /// The length of an interval of `series`. The first one begins with the workloads.
+    pub step: Duration,
+    /// The largest lag in each interval, and then the one that stays.
+    pub series: Vec<u64>,
+    /// See [`Metric::Recovery`]. `None` without a fault, or if the producers stopped first.
+    pub recovery: Option<Duration>,
+}
+
+/// The longest time in which a group had records waiting in a partition, and finished none there.
 ///
 /// A record waits from its acknowledgement, or from its send with acks=0, but not before the group
 /// has started. It stops waiting when the group processes it or moves past it, or when it is
@@ -86,22 +91,18 @@ pub struct Consumers {
 /// finishes a record when it first processes it, or moves it to a dead letter topic. A reset of its
 /// offsets moves a group, and an older position passes no record. A record that a share group has
 /// passed has waited until a member last got it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Stall {
-    pub group: String,
-    /// The longest stall in each of its topics, counting only the records of that topic.
-    #[serde(skip)]
-    pub by_topic: Vec<(Name, Range<Moment>)>,
-    pub unread_ms: u64,
-    /// Its start and its end, and the partition whose record waited through most of it.
-    #[serde(skip)]
-    pub period: Option<(Range<Moment>, Name)>,
-    /// The stall lasted more than [`LATE`] longer than a member needs for one record.
-    #[serde(skip)]
-    pub is_long: bool,
-    /// It is long, or longer than the [`tolerated_wait`] that the scenario names.
-    #[serde(skip)]
+    pub period: Range<Moment>,
+    /// It lasted [`LATE`] longer than a member needs for one record, or longer than the
+    /// [`tolerated_wait`] that the scenario names.
     pub is_harmful: bool,
+}
+
+impl Stall {
+    pub fn length(&self) -> Duration {
+        self.period.end.since(self.period.start)
+    }
 }
 
 /// One group in one partition.
@@ -138,9 +139,11 @@ pub struct Reading {
     #[serde(skip)]
     pub most_delayed: Option<Wait>,
     pub overtaken: u64,
-    /// The largest lag in each interval. Only the partitions with the largest lag have a series.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub lag_over_time: Vec<u64>,
+    #[serde(skip)]
+    pub stall: Stall,
+    /// The first known position of the group was beyond a record that was written after its start.
+    #[serde(skip)]
+    pub has_begun_late: bool,
     #[serde(skip)]
     pub first_unprocessed: Option<Wait>,
     /// The processed record with the longest wait.
@@ -169,6 +172,14 @@ pub struct GroupRecord {
 }
 
 impl Reading {
+    /// The wait that is its processing delay, if that record was processed.
+    pub fn delay(&self) -> Option<Wait> {
+        // Within a millisecond, no metric can tell two records apart.
+        let own = self.most_delayed?;
+        let is_same = |longest: &Wait| longest.lasted.as_millis() == own.lasted.as_millis();
+        Some(self.longest.filter(is_same).unwrap_or(own))
+    }
+
     fn note_delay(&mut self, delay: Wait, is_processed: bool) {
         let delay_ms = delay.lasted.as_millis() as u64;
         if delay_ms > self.processing_delay_ms {
@@ -206,103 +217,57 @@ impl Wait {
 
 impl Timeline {
     /// What the groups did with the records. `overtaken` is only counted.
-    pub fn consumers(&self, overtaken: &[Overtaken]) -> Consumers {
+    pub fn consumers(&self, overtaken: &[Overtaken], first_fault: Option<Time>) -> Consumers {
         let mut by_partition: FxHashMap<Name, Vec<Record>> = FxHashMap::default();
         for record in self.records().filter(|record| record.sent.is_some()) {
             by_partition.entry(record.partition).or_default().push(record);
         }
 
-        let mut readings = Vec::new();
-        let mut stalls = Vec::new();
+        let mut partitions = Vec::new();
+        let mut groups = Vec::new();
         for group in self.groups.groups.iter().filter(|group| group.has_members) {
-            let own = self.first_processings().filter(|(name, ..)| *name == group.name);
-            let mut finished = Vec::from_iter(own.map(|(_, partition, at)| (at, partition)));
-            let advanced = finished.iter().map(|(at, _)| *at).max();
+            let mut finished: FxHashMap<Name, Vec<Moment>> = FxHashMap::default();
+            let mut advanced = None;
+            for (_, partition, at) in self.first_processings().filter(|it| it.0 == group.name) {
+                finished.entry(partition).or_default().push(at);
+                advanced = Some(at);
+            }
 
-            let mut waits = Vec::new();
+            let mut steps = Vec::new();
+            let mut last_wish = None;
             for (&partition, records) in &by_partition {
                 if group.topics.contains(&Name::of(topic_of(&partition))) {
-                    readings.push(group.read(self, partition, records, advanced));
-                    for wait in records.iter().filter_map(|record| group.wait_of(self, record)) {
-                        waits.push((partition, wait));
-                    }
+                    let finished = finished.remove(&partition).unwrap_or_default();
+                    let (reading, own) = group.read(self, partition, records, finished, advanced);
+                    partitions.push(reading);
+                    steps.extend(own);
+
+                    let wishes = records.iter().filter_map(|it| Some(it.sent?.wanted_at));
+                    last_wish = last_wish.max(wishes.max());
                 }
             }
-
-            for (partition, progress) in &group.partitions {
-                finished.extend(progress.dead_letters.values().map(|at| (*at, *partition)));
-            }
-            finished.sort_unstable_by_key(|(at, _)| *at);
-            stalls.push(group.stall(&waits, &finished));
+            groups.push(self.lag_of(group.name, steps, first_fault.zip(last_wish)));
         }
 
-        readings.sort_by_cached_key(|(reading, _)| {
+        partitions.sort_by_cached_key(|reading| {
             (Reverse(reading.lag), reading.group.clone(), reading.partition.clone())
         });
-        let step_ms = self.add_lag_series(&mut readings);
 
         let mut counts: FxHashMap<(&str, &str), u64> = FxHashMap::default();
         for Overtaken { group, partition, .. } in overtaken {
             *counts.entry((group, partition)).or_default() += 1;
         }
-        let mut partitions = Vec::new();
-        for (reading, _) in readings {
-            let overtaken = counts.get(&(&reading.group, &reading.partition)).copied().unwrap_or(0);
-            partitions.push(Reading { overtaken, ..reading });
+        for reading in &mut partitions {
+            let key = (reading.group.as_str(), reading.partition.as_str());
+            reading.overtaken = counts.get(&key).copied().unwrap_or(0);
         }
 
         Consumers {
-            step_ms,
+            groups,
             partitions,
             idle_members: self.groups.idle_members(),
             unjoined_members: self.unjoined.iter().map(Name::to_string).collect(),
-            stalls,
         }
-    }
-
-    /// Gives the first readings their lag over time, and returns the milliseconds of one interval.
-    fn add_lag_series(&self, readings: &mut [(Reading, Changes)]) -> u64 {
-        let ms =
-            |moment: Moment| self.began.map_or(0, |began| moment.since(began).as_millis() as u64);
-        let last_changes = readings.iter().filter_map(|(_, changes)| changes.last());
-        let step_ms = last_changes.map(|(at, _)| ms(*at)).max().unwrap_or(0) / STEPS + 1;
-
-        for (reading, changes) in readings.iter_mut().take(SERIES_MAX) {
-            if reading.lag > 0 {
-                reading.lag_over_time =
-                    series(changes.iter().map(|(at, lag)| (ms(*at) / step_ms, *lag)));
-            }
-        }
-        step_ms
-    }
-
-    /// The longest time in which no running member of a group owned a partition, after one had
-    /// owned it and before the work ended. Returns the group, the partition and that time.
-    pub fn longest_unowned(&self) -> Option<(Name, Name, Range<Time>)> {
-        let work_ended_at = self.work_ended_at()?;
-
-        let mut gaps = Vec::new();
-        for group in self.groups.groups.iter().filter(|group| group.delivery_limit.is_none()) {
-            let mut owned_until: IndexMap<Name, Time> = IndexMap::new();
-            for ownership in &group.ownerships {
-                let ends = group.ends.get(&ownership.member).into_iter().flatten().copied();
-                let later_ends = ends.filter(|end| ownership.from < *end);
-                let until =
-                    later_ends.chain(ownership.until).min().map_or(work_ended_at, |it| it.at);
-
-                let reached = owned_until.entry(ownership.partition).or_insert(ownership.from.at);
-                gaps.push((group.name, ownership.partition, *reached..ownership.from.at));
-                *reached = until.max(*reached);
-            }
-            for (partition, reached) in owned_until {
-                gaps.push((group.name, partition, reached..work_ended_at));
-            }
-        }
-
-        gaps.retain(|(.., gap)| {
-            gap.start < gap.end && self.began.is_some_and(|it| it.at < gap.end)
-        });
-        gaps.into_iter().max_by_key(|(.., gap)| gap.end.since(gap.start))
     }
 
     /// The members that wait for a partition at the end: its owners, or all that run if the group
@@ -338,16 +303,15 @@ impl Timeline {
         shared.flat_map(|group| group.topics.iter().copied()).collect()
     }
 
-    /// The number of records that groups have processed in each partition. A record counts once
-    /// for each group.
-    pub fn processed(&self) -> FxHashMap<Name, u64> {
-        let mut partitions = FxHashMap::default();
-        for (_, delivery) in self.finished_deliveries() {
+    /// The number of records that each group has processed in each partition.
+    pub fn processed(&self) -> FxHashMap<(Name, Name), u64> {
+        let mut counts = FxHashMap::default();
+        for (group, delivery) in self.finished_deliveries() {
             if self.repeated_by(delivery).is_none() {
-                *partitions.entry(delivery.partition).or_default() += 1;
+                *counts.entry((group, delivery.partition)).or_default() += 1;
             }
         }
-        partitions
+        counts
     }
 
     /// The records that groups have passed without processing them, in no order. `is_replaced` says
@@ -470,16 +434,6 @@ impl Timeline {
         all
     }
 
-    /// Adds the metrics of commits to those of rebalances and owners.
-    pub fn complete_metrics(&self, others: GroupMetrics) -> GroupMetrics {
-        GroupMetrics {
-            committed_lag: self.commits.highest.map(|highest| highest.lag),
-            final_lag: self.commits.final_lag(),
-            failed_commits: self.commits.failed,
-            ..others
-        }
-    }
-
     /// The records that groups have processed more than once, in the order of their repetitions.
     /// Each comes once per group, with the events of its first two processings.
     pub fn reprocessed(&self) -> Vec<(GroupRecord, [usize; 2])> {
@@ -546,9 +500,10 @@ impl Timeline {
 }
 
 impl Consumers {
-    /// The longest stall that is harmful.
-    pub fn stalled(&self) -> Option<&Stall> {
-        self.stalls.iter().filter(|stall| stall.is_harmful).max_by_key(|stall| stall.unread_ms)
+    /// The group and the partition with the longest stall that is harmful.
+    pub fn stalled(&self) -> Option<&Reading> {
+        let harmful = self.partitions.iter().filter(|reading| reading.stall.is_harmful);
+        harmful.max_by_key(|reading| reading.stall.length().as_millis())
     }
 
     /// The record that was sent first among those that a group never processed.
@@ -560,10 +515,11 @@ impl Consumers {
         waits.min_by_key(|(_, wait)| wait.sent)
     }
 
-    /// The record that waited longest, if it is [`LATE`].
+    /// The record with the longest processing delay, if its group has fallen behind by more than
+    /// [`LATE`].
     pub fn latest(&self) -> Option<(&Reading, Wait)> {
-        let waits = self.partitions.iter().filter_map(|reading| Some((reading, reading.longest?)));
-        waits.filter(|(_, wait)| wait.lasted > LATE).min_by_key(|(_, wait)| Reverse(wait.lasted))
+        let reading = self.partitions.iter().rev().max_by_key(|it| it.processing_delay_ms)?;
+        if reading.longest?.lasted > LATE { Some((reading, reading.delay()?)) } else { None }
     }
 
     /// Whether every unprocessed record belongs to a group for which the run did not wait.
@@ -572,20 +528,4 @@ impl Consumers {
             self.partitions.iter().filter(|reading| reading.unprocessed > 0).peekable();
         behind.peek().is_some() && behind.all(|reading| reading.is_cut_short)
     }
-}
-
-/// The events at which the lag changed, each with the new lag.
-type Changes = Vec<(Moment, u64)>;
-
-/// The largest lag in each interval. `changes` has the number of the interval and the new lag.
-fn series(changes: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
-    let mut series = Vec::new();
-    let mut lag = 0;
-    for (step, next) in changes {
-        series.resize(step as usize + 1, lag);
-        lag = next;
-        series[step as usize] = lag.max(series[step as usize]);
-    }
-    series.resize(STEPS as usize, lag);
-    series
 }

@@ -40,7 +40,7 @@ def run_seed(scenario, seed):
     if any(finding["class"] == "bug" for finding in report["findings"]):
         return "error: the judge reports a bug"
     history = [json.loads(line) for line in (out / report["history"]).read_text().splitlines()[1:]]
-    counts, groups = report["counts"], report.get("groups", {})
+    counts = {name: value or 0 for name, value in report["metrics"].items()}
     sends = [(event, step) for event in history for step in steps(event, "send") if event["type"] != "invoke"]
     members = {event["process"] for event in history if "group" in event}
     polls = [(event, step) for event in history if event["process"] in members for step in steps(event, "poll")]
@@ -59,13 +59,13 @@ def run_seed(scenario, seed):
     deleted = {step["value"] for _, step in sends if step.get("offset", counts["deleted"]) < counts["deleted"]}
     partitions = [(step["record_key"], step["key"].removeprefix("orders-")) for _, step in sends if "record_key" in step]
     return {
-        "lost": counts["gone"],
-        "duplicate": report["topics"]["orders"]["duplicated"],
+        "lost": counts["lost"] + counts["unreadable-records"],
+        "duplicate": report["topics"]["orders"]["metrics"]["duplicated"],
         "reordered": reordered(final),
         "failed": sum(event["f"] == "send" and "error" in event for event, _ in sends),
-        "skipped": max(0, groups.get("skipped", 0) - len(deleted - polled)),
-        "reprocessed": groups.get("reprocessed", 0),
-        "stuck": counts.get("unprocessed", 0),
+        "skipped": max(0, counts["skipped"] - len(deleted - polled)),
+        "reprocessed": counts["reprocessed"],
+        "stuck": counts["unprocessed"],
         "delayed": delayed(workloads, acked_at, polled_at),
         "aborted": len(aborted & polled),
         "scattered": int(len({step["key"] for _, step in sends if "record_key" not in step}) > 1),

@@ -20,7 +20,7 @@ def test_the_examples_of_a_client_run_unchanged(seeds):
 
 def test_published_programs_run_unchanged(seeds):
     for run in runs_of(PASSES, PROGRAMS / "published.toml", "--seeds", seeds):
-        assert run["counts"]["sent"] > 0
+        assert run["metrics"]["sent"] > 0
 
 
 def test_equal_records_cause_no_false_alarm(seeds):
@@ -43,8 +43,8 @@ def test_retention_explains_the_loss_of_records_with_old_timestamps():
 def test_records_that_a_program_deletes_are_not_lost():
     (run,) = runs_of(PASSES, PROGRAMS / "purge.toml")
 
-    assert run["counts"]["deleted"] == 10
-    assert run["counts"]["gone"] == 0
+    assert run["metrics"]["deleted"] == 10
+    assert run["metrics"]["lost"] == 0
 
 
 def transformer(code, mistake, seeds=1):

@@ -14,7 +14,7 @@ pub const RULE: Definition = Definition::new(
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Wrong {
     #[error("got its way with a request of another broker epoch")]
     StaleRequest,

@@ -18,7 +18,7 @@ pub const RULE: Definition = Definition::new(
 );
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Wrong {
     #[error("the controller chose {chosen:?} as {part}, where Kafka's rules give {due:?}")]
     Differs { part: &'static str, chosen: Vec<i32>, due: Vec<i32> },

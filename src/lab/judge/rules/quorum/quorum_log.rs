@@ -15,7 +15,7 @@ pub const RULE: Definition = Definition::new(
 .rests_on_metadata();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "snake_case")]
 pub enum Wrong {
     #[error("lowered its high watermark from {0} to {1}")]
     HighWatermarkWentBack(Offset, Offset),

@@ -1,4 +1,4 @@
-//! The totals of all groups for the report: rebalances, time without an owner, and printed windows.
+//! What each group adds to the report: rebalances, time without an owner, and printed windows.
 
 use std::collections::BTreeSet;
 
@@ -14,35 +14,37 @@ pub(super) struct Rebalancing {
     members: BTreeSet<String>,
     /// The time since which at least one member has been waiting.
     since: Option<Time>,
-    /// The rebalances that have ended.
-    total: Duration,
+    /// The longest rebalance that has ended.
+    longest: Duration,
 }
 
 impl Rebalancing {
     fn until(&self, now: Time) -> Duration {
-        self.total + self.since.map_or(Duration::ZERO, |since| now.since(since.min(now)))
+        self.longest.max(self.since.map_or(Duration::ZERO, |since| now.since(since.min(now))))
     }
 }
 
 impl Groups {
-    /// The rebalances, the windows and the time without an owner of all groups, or `None` if the
-    /// run has no group. Members report these only to the judge. The timeline counts the records.
-    pub fn metrics(&self, now: Time) -> Option<GroupMetrics> {
-        if self.groups.is_empty() {
-            return None;
+    /// The rebalances, the windows and the time without an owner of each consumer group. Members
+    /// report these only to the judge. The timeline counts the records.
+    pub fn metrics(&self, now: Time) -> Vec<GroupMetrics> {
+        let mut all = Vec::new();
+        for (name, group) in &self.groups {
+            let owners = group.owners.iter();
+            all.push(GroupMetrics {
+                group: Name::of(name),
+                is_shared: false,
+                rebalances: (group.generations.len() - group.warm_generations) as u64,
+                windows: group.windows,
+                broken_windows: group.broken_windows,
+                unowned: owners.map(|(of, it)| (of.name, it.vacancies.clone())).collect(),
+                rebalancing_ms: group
+                    .rebalancing
+                    .as_ref()
+                    .map(|it| it.until(now).as_millis() as u64),
+            });
         }
-
-        let mut all = GroupMetrics::default();
-        for group in self.groups.values() {
-            all.rebalances += (group.generations.len() - group.warm_generations) as u64;
-            let own = group.rebalancing.as_ref().map(|time| time.until(now).as_millis() as u64);
-            all.rebalancing_ms = all.rebalancing_ms.max(own);
-            all.windows += group.windows;
-            all.broken_windows += group.broken_windows;
-            let unowned: Duration = group.owners.values().map(|owners| owners.unowned).sum();
-            all.unowned_ms += unowned.as_millis() as u64;
-        }
-        Some(all)
+        all
     }
 
     /// Takes the warm-up out of the metrics.
@@ -51,11 +53,11 @@ impl Groups {
             group.warm_generations = group.generations.len();
 
             if let Some(rebalancing) = &mut group.rebalancing {
-                rebalancing.total = Duration::ZERO;
+                rebalancing.longest = Duration::ZERO;
                 rebalancing.since = rebalancing.since.and(Some(time_zero));
             }
             for owners in group.owners.values_mut() {
-                owners.unowned = Duration::ZERO;
+                owners.vacancies.clear();
                 owners.unowned_since = owners.unowned_since.and(Some(time_zero));
             }
         }
@@ -70,7 +72,7 @@ impl Groups {
     }
 
     /// Notes that a member has begun to wait for a rebalance, or has its assignment. The consumer's
-    /// metric `rebalance-latency-total` counts the same time.
+    /// metric `rebalance-latency-max` is the nearest in Kafka.
     pub(crate) fn set_rebalancing(
         &mut self,
         now: Time,
@@ -85,7 +87,7 @@ impl Groups {
         } else if let Some(rebalancing) = rebalancing {
             let was_waiting = rebalancing.members.remove(member);
             if was_waiting && rebalancing.members.is_empty() {
-                rebalancing.total = rebalancing.until(now);
+                rebalancing.longest = rebalancing.until(now);
                 rebalancing.since = None;
             }
         }

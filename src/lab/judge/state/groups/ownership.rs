@@ -25,8 +25,8 @@ pub(super) struct Owners {
     pub returned_in: Option<i32>,
     /// The time since which the partition has had no owner.
     pub unowned_since: Option<Time>,
-    /// The total of the periods without an owner that have ended.
-    pub unowned: Duration,
+    /// The periods without an owner that have ended.
+    pub vacancies: Vec<std::ops::Range<Time>>,
     /// The time since which the partition has had no owner although members were running.
     pub awaited_since: Option<Moment>,
 }
@@ -39,11 +39,9 @@ pub(super) struct Suspicion {
 }
 
 impl Owners {
-    /// Adds the time since the partition lost its last owner to `unowned`.
+    /// Ends the time since the partition lost its last owner.
     pub fn end_vacancy(&mut self, at: Time) {
-        if let Some(since) = self.unowned_since.take() {
-            self.unowned += at.since(since);
-        }
+        self.vacancies.extend(self.unowned_since.take().map(|since| since..at));
     }
 
     /// Records an owner in a generation. Any other owner in that generation becomes a suspicion.

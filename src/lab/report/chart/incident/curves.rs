@@ -1,9 +1,11 @@
 //! The panels that show a quantity as a curve.
 
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
 use faultline_timeline::DiskUse;
+use faultline_timeline::groups::GroupLag;
 use faultline_verdict::series::{Series, peaks};
 use plotters::style::Color;
 use serde_json::json;
@@ -16,6 +18,8 @@ use crate::{Metric, median};
 // These heights are in pixels.
 const TALL: i32 = 64;
 const LOW: i32 = 38;
+
+const GROUPS_MAX: usize = 6;
 
 /// A rate is cut off at this multiple of the load, because a backlog drains far faster.
 const LOAD_FACTOR_MAX: u64 = 3;
@@ -133,9 +137,9 @@ impl Dashboard<'_> {
         // Kafka's leaders count these, so its metric leaves out the partitions that have none.
         let nearest = self.say("under-replicated-metric");
         let under = ("under-replicated", nearest.as_str(), &partitions.under_replicated);
-        for (name, detail, steps) in
-            [under, ("offline", "OfflinePartitionsCount", &partitions.offline)]
-        {
+        let below = ("under-min-isr", "UnderMinIsrPartitionCount", &partitions.under_min_isr);
+        let offline = ("offline", "OfflinePartitionsCount", &partitions.offline);
+        for (name, detail, steps) in [under, below, offline] {
             self.curve(Curve {
                 name: self.say(name),
                 detail,
@@ -148,15 +152,7 @@ impl Dashboard<'_> {
         }
     }
 
-    /// A group that has committed no offset has only the records that wait for it.
-    pub(super) fn lag(&mut self, asked: Option<Metric>) {
-        if self.series.committed_lag.is_empty() {
-            if asked != Some(Metric::Lag) {
-                self.waiting_records();
-            }
-            return;
-        }
-
+    pub(super) fn committed_lag(&mut self) {
         self.curve(Curve {
             name: self.say("committed-lag"),
             detail: "kafka-consumer-groups LAG",
@@ -168,22 +164,26 @@ impl Dashboard<'_> {
         });
     }
 
-    /// The lag in the partition that has had the most.
-    pub(super) fn waiting_records(&mut self) {
-        let consumers = &self.run.metrics.consumers;
-        let Some(worst) = consumers.partitions.first().filter(|it| it.lag > 0) else { return };
+    /// The lag of each group. If there are many, it has those with the highest.
+    pub(super) fn lags(&mut self) {
+        let mut groups = Vec::from_iter(&self.run.metrics.consumers.groups);
+        if groups.len() > GROUPS_MAX {
+            groups.sort_by_key(|lag| Reverse(lag.series.iter().max()));
+            groups.truncate(GROUPS_MAX);
+        }
 
-        let step = Duration::from_millis(consumers.step_ms);
-        let lags = worst.lag_over_time.iter().copied().chain([worst.unprocessed]);
-        self.curve(Curve {
-            name: self.say("lag"),
-            detail: &format!("{}, {}", worst.group, worst.partition),
-            metric: Some(Metric::Lag),
-            height: TALL,
-            steps: Self::steps(step, lags),
-            top: None,
-            label: &number,
-        });
+        let height = if groups.len() > 1 { LOW } else { TALL };
+        for GroupLag { group, step, series, .. } in groups {
+            self.curve(Curve {
+                name: self.language.say("incident-lag", json!({ "group": group })),
+                detail: &self.say("all-partitions"),
+                metric: None,
+                height,
+                steps: Self::steps(*step, series.iter().copied()),
+                top: None,
+                label: &number,
+            });
+        }
     }
 
     /// The space in the log directory that was fullest. Only disks with a size have samples.

@@ -91,7 +91,7 @@ impl Incident<'_> {
         board.servers();
         board.records();
         board.partitions();
-        board.lag(asked);
+        board.lags();
         board.disk();
 
         let height = top..board.sheet.y;
@@ -239,13 +239,14 @@ impl Dashboard<'_> {
         };
         match asked {
             Some(Metric::Latency) => self.latency(),
-            Some(Metric::Lag) => self.waiting_records(),
+            Some(Metric::CommittedLag) => self.committed_lag(),
             Some(metric) if let Some(wait) = wait_of(metric) => self.wait(wait),
             Some(_) | None => {}
         }
 
-        let is_outage = matches!(asked, Some(Metric::WriteOutage | Metric::LongestWriteOutage));
-        if !is_outage && let Some(wait) = wait_of(Metric::WriteOutage) {
+        if asked != Some(Metric::WriteOutage)
+            && let Some(wait) = wait_of(Metric::WriteOutage)
+        {
             self.wait(wait);
         }
     }

@@ -93,10 +93,10 @@ public final class History {
 
     /** Fails if Kafka has a record twice, or a group processed one twice. */
     public void assertNoDuplicates() {
-        expect("repeated=0");
+        expect("duplicated=0,reprocessed=0");
     }
 
-    /** Fails unless the whole file has these metrics, such as {@code lost=0,repeated<=5}. */
+    /** Fails unless the whole file has these metrics, such as {@code lost=0,reprocessed<=5}. */
     public void expect(String metrics) {
         Program.run("check", path.toString(), "--expect", metrics);
     }
