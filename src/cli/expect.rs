@@ -39,14 +39,12 @@ impl FromStr for Expectation {
             _ => (name, number..=number),
         };
 
-        let metric = match name.trim() {
-            // This is its former name.
-            "duplicate" => Metric::Duplicated,
-            name if let Some(advice) = faultline_scenario::replacement_of(name) => {
-                return Err(format!("`{name}` is no longer a metric; {advice}"));
-            }
-            name => METRICS.into_iter().find(|metric| metric.name() == name).ok_or_else(mistake)?,
-        };
+        let name = name.trim();
+        if let Some(advice) = faultline_scenario::replacement_of(name) {
+            return Err(format!("`{name}` is no longer a metric; {advice}"));
+        }
+        let metric =
+            METRICS.into_iter().find(|metric| metric.name() == name).ok_or_else(mistake)?;
         Ok(Expectation { text: text.trim().to_owned(), metric, allowed })
     }
 }

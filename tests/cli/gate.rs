@@ -16,7 +16,7 @@ fn a_pass_names_the_worst_seed_and_is_the_same_from_shards() {
     let all = fuzz("--seeds 8");
     let halves = ["--seeds 4", "--seed 5 --seeds 4"].map(fuzz);
 
-    let name = "longest-write-outage < 59s";
+    let name = "write-outage < 59s";
     let worst = &all["worst"][name];
     let [first, second] = halves.map(|half| half["worst"][name]["value"].as_u64());
     assert_ne!(first, second);

@@ -252,13 +252,20 @@ fn check_counts_what_was_lost_or_repeated_whatever_kafka_allows() {
         (code(&output), text(&output.stdout))
     };
     for (sent, processed, expect, exit, start) in [
-        ("a0 b1", "a0 b1", "lost=0,duplicate=0,processed>=2", 0, "h: every expectation holds\n"),
+        (
+            "a0 b1",
+            "a0 b1",
+            "lost=0,duplicated=0,reprocessed=0,processed>=2",
+            0,
+            "h: every expectation holds\n",
+        ),
         ("a0 b1", "", "", 1, "h: failed: group g processed nothing\n"),
-        ("a0 b1", "", "duplicate=0", 1, "h: group g processed nothing\n"),
+        ("a0 b1", "", "duplicated=0", 1, "h: group g processed nothing\n"),
         ("a0 b1", "a0", "lost=0", 1, "h: 1 record lost (expected lost=0)\n"),
         ("a0 b1", "a0", "lost<=1", 0, "h: every"),
         ("", "a0", "lost=0", 1, "h: no send was acknowledged"),
-        ("a0 b1", "a0 b1 b1", "duplicate=0", 1, "h: 1 record repeated"),
+        ("a0 b1", "a0 b1 b1", "duplicated=0,reprocessed=0", 1, "h: 1 record reprocessed"),
+        ("a0 b1", "a0 b1 b1", "repeated=0", 2, ""),
         ("a0 b1", "a0 b1 b1", "reprocessed=0", 1, "h: 1 record reprocessed"),
         ("a0 b1", "a0 b1 b1", "duplicated=0,skipped=0", 0, "h: every"),
         ("a0 b1", "a0 b1 b2", "duplicated=0", 1, "h: 1 record duplicated"),
@@ -779,7 +786,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
         [[topic]]\nname = 'orders'\nreplication-factor = 1\n\
         config = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 100\nrate = 10\nacks = '0'\n\
-        [expect]\n'*' = { failed = '> 0', lost = 0 }\n";
+        [expect]\n'*' = { deleted = '> 0', lost = 0 }\n";
     write(dir.path(), "a.toml", scenario);
     let run = faultline(&["run", "a.toml"], dir.path());
     assert_eq!(code(&run), 0, "{}{}", text(&run.stdout), text(&run.stderr));

@@ -171,7 +171,8 @@ fn producers_that_are_rejected_in_turn_have_one_outage_each() {
         + &producer(120, 2, "").repeat(2)
         + &reject("producer-1")
         + &reject("producer-2").replace("at = '10s'", "at = '30s'");
-    assert_near(&run(&case, 1), Metric::WriteOutage, 20, 3, &case);
+    assert_near(&run(&case, 1), Metric::TotalWriteOutage, 20, 3, &case);
+    assert_near(&run(&case, 1), Metric::WriteOutage, 10, 2, &case);
 }
 
 #[test]

@@ -143,9 +143,13 @@ fn a_leader_waits_only_for_followers_that_are_in_the_isr_at_that_time() {
     let stories = explain(&scenario.variants[0], &outcome, &Wanted::All).expect("it has stories");
     let waits = stories.iter().filter(|it| it.mode == Some(Mode::WaitingForFollower));
     let broker = |fault: &usize| report.faults[fault - 1].resolved.as_str();
-    let mut blamed = Vec::from_iter(waits.map(|it| Vec::from_iter(it.root.iter().map(broker))));
-    blamed.sort();
-    assert_eq!(blamed, [["broker-2"], ["broker-3"]]);
+
+    // Broker 3 has left the ISR before broker 2 is cut off, at 15 s.
+    let blamed = BTreeSet::from_iter(waits.map(|it| {
+        let is_early = it.period.unwrap().from.since(outcome.started_at).as_secs() < 15;
+        (is_early, Vec::from_iter(it.root.iter().map(broker)))
+    }));
+    assert_eq!(blamed, BTreeSet::from([(true, vec!["broker-3"]), (false, vec!["broker-2"])]));
 }
 
 #[test]
@@ -271,7 +275,7 @@ fn a_remedy_for_a_slow_group_does_not_claim_the_time_before_its_start() {
         with_group("partitions = 1", "acks = 'all'", "start = '100s', processing = '1s'", "");
     let experiment = report.experiment.as_ref().unwrap();
     assert!(
-        experiment.damage == Harm::ProcessingDelay && experiment.amount < 60_000,
+        experiment.damage == Harm::ProcessingDelay && report.remedy.is_none(),
         "{:?}",
         all_tried(&report)
     );

@@ -323,7 +323,7 @@ fn a_final_lag_is_put_down_to_markers_only_if_all_was_processed() {
     for (end, is_done) in [("", true), ("end = 'stop'\nend-at = '5s'\n", false)] {
         let text = LAG_OF_ONE.replace("[expect]", &format!("{end}[expect]"));
         let told = human(&[run(&text, 0)], Look::plain(200), Detail::Brief);
-        assert_eq!(told.contains("marker"), is_done, "{told}");
+        assert_eq!(told.contains("ends with a marker"), is_done, "{told}");
     }
 }
 

@@ -100,7 +100,9 @@ fn the_series_of_drawn_runs_add_up_to_their_metrics() {
         let partitions = series.partitions.as_ref().unwrap();
         let end = outcome.ended_at.since(outcome.started_at);
         let time = time_above_zero(&partitions.under_replicated, end).as_millis() as u64;
-        assert_eq!(time, metric(Metric::UnderReplicated), "{place}");
+        // The metric is the longest time of one partition, and the series covers all of them.
+        let longest = metric(Metric::UnderReplicated);
+        assert!(longest <= time && (longest > 0) == (time > 0), "{place}: {longest} of {time}");
         *seen.entry("under-replicated").or_default() += u64::from(time > 0);
         check_leaders(series, &place);
         *seen.entry("restarts").or_default() += check_restarts(series, &outcome, &place);

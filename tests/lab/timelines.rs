@@ -19,8 +19,7 @@ use faultline_trace::{Trace, TraceEvent, TraceKind};
 use faultline_world::Time;
 
 /// The metrics that are the length of one wait.
-const WAITS: [Metric; 6] = [
-    Metric::WriteOutage,
+const WAITS: [Metric; 5] = [
     Metric::Stall,
     Metric::Latency,
     Metric::CommitOutage,
@@ -29,7 +28,9 @@ const WAITS: [Metric; 6] = [
 ];
 
 /// Further metrics that have a witness, or that have none.
-const OTHERS: [Metric; 8] = [
+const OTHERS: [Metric; 10] = [
+    Metric::WriteOutage,
+    Metric::TotalWriteOutage,
     Metric::Lost,
     Metric::Recovery,
     Metric::Lag,

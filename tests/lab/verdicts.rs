@@ -365,3 +365,35 @@ fn each_group_has_its_own_result_and_each_failure_its_own_why() {
     let further = Vec::from_iter(run.further_stories.iter().map(|(index, _)| *index));
     assert_eq!(further, [3, 4]);
 }
+
+#[test]
+fn the_why_of_a_topic_or_a_group_is_its_own_although_another_has_more_of_that_harm() {
+    let text = text_of("two-losses");
+    assert_eq!(judged(&text).0.first_story().unwrap().partition, "telemetry-0");
+
+    let (run, _) = judged(&text_of("two-repeats"));
+    let story = run.first_story().unwrap();
+    assert_eq!((&*story.partition, story.mode.is_some()), ("a-0", true));
+}
+
+#[test]
+fn the_backlog_with_which_a_group_starts_does_not_hide_a_later_one() {
+    let (check, recovery) = checked(&text_of("late-start-then-pause"), "recovery");
+    assert!(check == Check::Failed && recovery > 14_000, "{recovery}");
+}
+
+/// No metric states the claims of these scenarios.
+#[test]
+fn shipped_scenarios_read_from_followers_and_change_the_order_of_records_without_keys() {
+    let metrics_of = |name: &str, variant: usize| {
+        let scenario = faultline_scenario::load(format!("scenarios/{name}.toml").as_ref()).unwrap();
+        let outcome = run_one(&scenario, variant, scenario.seed, RunOptions::default());
+        JudgedRun::with_metrics(&scenario, variant, &outcome).metrics
+    };
+    assert_eq!(metrics_of("consumers/read-from-own-rack", 0).read_from_followers.unwrap_or(0), 0);
+    assert!(metrics_of("consumers/read-from-own-rack", 1).read_from_followers > Some(400));
+    assert!(metrics_of("consumers/follower-out-of-range", 0).read_from_followers > Some(100));
+    for name in ["groups/no-key-no-order", "lessons/20-queue"] {
+        assert!(metrics_of(name, 0).total(Harm::Overtaken).amount > 0, "{name}");
+    }
+}

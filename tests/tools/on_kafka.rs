@@ -192,6 +192,12 @@ fn the_showcase_agrees_with_our_client_and_with_javas() {
 
 #[test]
 #[ignore = "it needs Apache Kafka"]
+fn a_pipeline_in_three_zones_keeps_its_claims() {
+    assert_both_keep_the_claims("pipeline-in-three-zones");
+}
+
+#[test]
+#[ignore = "it needs Apache Kafka"]
 fn kafka_alone_decides_the_exit_code_of_a_change() {
     let file = format!(
         "# A claim.\n{PRODUCER}records = 50\nrate = 1\n[expect]\n'*' = {{ acked = 50 }}\n\

@@ -189,6 +189,12 @@ impl Harmed {
         }
     }
 
+    /// The time from the start of its first wait to the end of its last one, if it is of waits.
+    pub fn period(&self) -> Option<Period> {
+        let Extent::Waits(waits) = &self.extent else { return None };
+        Some(Period { from: waits.first()?.0.from, until: waits.last()?.0.until })
+    }
+
     /// The records that it lists one by one.
     pub fn records(&self) -> &[HarmedRecord] {
         match &self.extent {

@@ -32,8 +32,8 @@ impl Bound {
 
 macro_rules! harms {
     ($($name:ident)*) => {
-        /// A kind of harm. Most are defined and measured by the [`Metric`] of the same name, and are
-        /// serialized as that name. [`Harm::ORDER`] ranks them in an answer.
+        /// A kind of harm. Most are defined and measured by the [`Metric`] of the same name, and
+        /// are serialized as that name. [`Harm::ORDER`] ranks them in an answer.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Harm {
             /// The cases of a failed check that have at least this

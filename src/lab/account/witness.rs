@@ -10,8 +10,9 @@ use faultline_protocol::topic_of;
 use faultline_timeline::Metric;
 use faultline_timeline::groups::{Reading, Wait};
 use faultline_trace::{Awaited, TraceKind};
+use indexmap::IndexMap;
 
-use crate::list::{joined, scope_of_reading};
+use crate::list::scope_of_reading;
 use crate::{Account, Client, Extent, Harm, Harmed, Period, Scope, Symptom, View, Waiter};
 
 /// The metrics that are the length of their witness. Only a record that was never processed has
@@ -27,7 +28,7 @@ pub enum Witness {
     /// The [counted](Account::counted) entries of this kind.
     Listed(Harm),
     /// A wait that the account does not count, because it is short or because another is longer.
-    /// It can also be the records of one group, if other groups have such harm too.
+    /// It can also be the records of one topic or group, if others have such harm too.
     Entry(Box<Harmed>),
 }
 
@@ -43,12 +44,12 @@ impl Account<'_> {
             TotalWriteOutage => self.all_outages(view),
             Latency => self.slow_send(view),
             Lag => self.wait_at_highest_lag(view),
-            Recovery => self.wait_at_highest_lag(self.last_to_recover(view)?),
+            Recovery => self.wait_before_recovery(view),
             CommittedLag => self.wait_at_highest_committed_lag(view),
             Rebalancing => self.longest_rebalance(view),
             TotalUnowned => self.longest_unowned(view),
             Unknown => return self.most_records(view, is_unknown),
-            _ if let View::Group(_) = view => return self.witness_in_group(view, counted?),
+            _ if view != View::SOURCE => return self.witness_in_part(view, counted?),
             _ => return self.first_listed(counted.as_slice()),
         }?;
 
@@ -78,8 +79,8 @@ impl Account<'_> {
         })
     }
 
-    /// The largest entry of a group, unless the group has all harm of that kind.
-    fn witness_in_group(&self, view: View, kind: Harm) -> Option<Witness> {
+    /// The largest entry of a topic or a group, unless that has all harm of this kind.
+    fn witness_in_part(&self, view: View, kind: Harm) -> Option<Witness> {
         let all = self.counted(kind);
         if !all.is_empty() && all.iter().all(|entry| self.is_in(view, entry.scope)) {
             return Some(Witness::Listed(kind));
@@ -87,10 +88,17 @@ impl Account<'_> {
         Some(Witness::Entry(Box::new(self.longest_entry(view, kind)?)))
     }
 
-    fn last_to_recover(&self, view: View) -> Option<View> {
+    /// The wait at the highest lag of the group that recovered last, if it began before that.
+    fn wait_before_recovery(&self, view: View) -> Option<Harmed> {
         let groups = self.consumers.groups.iter();
         let own = groups.filter(|lag| view == View::SOURCE || view == View::Group(lag.group));
-        Some(View::Group(own.max_by_key(|lag| lag.recovery)?.group))
+        let last = own.max_by_key(|lag| lag.recovery)?;
+
+        let from = self.outcome.first_fault_at()?;
+        let recovery = Period { from, until: from + last.recovery? };
+        let entry = self.wait_at_highest_lag(View::Group(last.group))?;
+        entry.period()?.within(recovery)?;
+        Some(entry)
     }
 
     fn first_listed(&self, kinds: &[Harm]) -> Option<Witness> {
@@ -118,14 +126,19 @@ impl Account<'_> {
 
     /// All write outages of the partition in which they add up to most.
     pub(crate) fn all_outages(&self, view: View) -> Option<Harmed> {
-        let entries = self.outcome.timeline.outages_of_producers().into_iter().map(|outages| {
-            let extent = Extent::Waits(joined(&outages).concat());
-            Harmed {
-                extent,
-                ..Harmed::new(Harm::WriteOutage, Scope::of_partition(outages[0].partition))
+        let mut by_partition: IndexMap<Scope, Vec<(Period, Waiter)>> = IndexMap::new();
+        for entry in self.entries.iter().filter(|entry| entry.kind == Harm::WriteOutage) {
+            if let Extent::Waits(parts) = &entry.extent {
+                by_partition.entry(entry.scope).or_default().extend(parts);
             }
+        }
+        by_partition.retain(|scope, _| self.is_in(view, *scope));
+
+        let entries = by_partition.into_iter().map(|(scope, parts)| Harmed {
+            extent: Extent::Waits(parts),
+            ..Harmed::new(Harm::WriteOutage, scope)
         });
-        entries.filter(|entry| self.is_in(view, entry.scope)).max_by_key(Harmed::amount)
+        entries.max_by_key(Harmed::amount)
     }
 
     fn outage_with_failed_commits(&self, view: View) -> Option<Harmed> {

@@ -20,6 +20,9 @@ use crate::{
     Diagnosis, Explanation, Harm, Run, SameFate, WaitShare, diagnose_all, events_of_stories,
 };
 
+/// The most write outages of one partition that get their stories.
+const OUTAGES_MAX: usize = 5;
+
 /// The explanations that are wanted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wanted {
@@ -206,6 +209,17 @@ impl Run<'_> {
                 Harm::CommitOutage => {
                     let entries = self.account.entries.iter().filter(|entry| entry.kind == kind);
                     all.extend(self.tell_shares(&entries.collect_vec()));
+                }
+                // The partition with the longest outage may have had others, with other causes.
+                Harm::WriteOutage => {
+                    let longest = self.account.counted_in(View::SOURCE, kind);
+                    let entries = self.account.entries.iter().filter(|entry| {
+                        entry.kind == kind && longest.iter().any(|it| it.scope == entry.scope)
+                    });
+                    let entries = entries.sorted_by_key(|entry| Reverse(entry.amount()));
+                    for entry in entries.take(OUTAGES_MAX) {
+                        all.extend(self.tell_shares(&[entry]));
+                    }
                 }
                 _ if kind.is_time() => {
                     all.extend(self.tell_shares(&self.account.counted_in(View::SOURCE, kind)));

@@ -14,8 +14,8 @@ use faultline_world::name::Name;
 use crate::Harm;
 use crate::waiting::siblings;
 
-/// At least the events that explain these `kinds` of harm and the failed checks, the entries `also`,
-/// and the `asked` partition.
+/// At least the events that explain these `kinds` of harm and the failed checks, the entries
+/// `also`, and the `asked` partition.
 pub fn events_of_stories(
     account: &Account<'_>,
     kinds: impl Fn(Harm) -> bool,

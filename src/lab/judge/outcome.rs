@@ -105,6 +105,12 @@ impl ConnectionAttempt {
 }
 
 impl RunOutcome {
+    /// The time at which the first fault began.
+    pub fn first_fault_at(&self) -> Option<Time> {
+        let first = self.faults.iter().map(|fault| fault.at).min()?;
+        Some(self.started_at + first.since(Time::ZERO))
+    }
+
     /// The time from which frames or connection attempts may be missing, because they were too
     /// many.
     pub fn traffic_missing_from(&self) -> Option<Time> {

@@ -190,15 +190,16 @@ const COLUMNS: &[Column] = {
                 "write-outage",
                 Table,
                 |run| run.metrics.shown(Metric::WriteOutage),
-                "the longest wait in a partition from a wish to send to the next acknowledgement, \
-                 if it is above 1 s",
+                "the longest wait in a partition from a wish to send to the next \
+                 acknowledgement, if it is above 1 s",
             )
         },
         time(
             "stall",
             Table,
             |run| run.metrics.shown(Metric::Stall),
-            "the longest time in which a group had records waiting in a partition and finished none",
+            "the longest time in which a group had records waiting in a partition, and \
+             finished none",
         ),
         time(
             "latency",
@@ -357,7 +358,7 @@ const COLUMNS: &[Column] = {
             "recovery",
             Beside,
             |run| run.metrics.shown(Metric::Recovery),
-            "the time from the first fault until the lag of every group was back at its earlier peak",
+            "the time from the first fault until every lag was back at its earlier peak",
         ),
         time(
             "total-unowned",

@@ -156,7 +156,8 @@ fn selector(
                     found.help("`acks` is not an axis when every produce workload sets it")
                 }
                 (_, []) => found.help(
-                    "\"*\" selects the only variant, \"topic=NAME\" a topic and \"group=NAME\" a group",
+                    "\"*\" selects the only variant, \"topic=NAME\" a topic and \
+                     \"group=NAME\" a group",
                 ),
                 (name, axes) => found.suggest(name, axes.iter().map(|axis| axis.name.as_str())),
             };
@@ -209,19 +210,18 @@ fn expectation(
         diagnostics.note_once(format!("`{name}` in [expect] is now called `{}`", metric.name));
     }
 
-    let wrong_part = if topic.is_some() && !metric.is_of_topics() {
-        Some(("topic", MetricInfo::is_of_topics as fn(&MetricInfo) -> bool))
-    } else if group.is_some() && !metric.is_of_groups() {
-        Some(("group", MetricInfo::is_of_groups as fn(&MetricInfo) -> bool))
-    } else {
-        None
-    };
-    if let Some((part, has)) = wrong_part {
+    let mut refuse = |part: &str, has: fn(&MetricInfo) -> bool| {
         let names = Vec::from_iter(METRICS.iter().filter(|it| has(it)).map(|it| it.name));
         diagnostics
             .add(&entry.key.span, format!("`{name}` is not counted for each {part}"))
             .help(format!("a {part} has {}", names.join(", ")));
-        return None;
+        None
+    };
+    if topic.is_some() && !metric.is_of_topics() {
+        return refuse("topic", MetricInfo::is_of_topics);
+    }
+    if group.is_some() && !metric.is_of_groups() {
+        return refuse("group", MetricInfo::is_of_groups);
     }
 
     let (compare, value) = expected(entry, &metric, file, diagnostics)?;

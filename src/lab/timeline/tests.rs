@@ -234,7 +234,8 @@ fn a_group_has_recovered_when_its_lag_last_returns_to_its_peak_before_the_fault(
     // A rise for a moment is chance, and a longer one is a relapse.
     let again = |until| {
         format!(
-            "{drained}, 30 written a 3, 30 written a 4, {until} processes a 3, 40 processes a 4, 50 written a 5, 50 processes a 5"
+            "{drained}, 30 written a 3, 30 written a 4, {until} processes a 3, \
+             40 processes a 4, 50 written a 5, 50 processes a 5"
         )
     };
     assert_eq!(recovery(&again(31)), Some(10));

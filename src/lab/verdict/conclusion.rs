@@ -349,7 +349,7 @@ fn warning(facts: &Facts<'_>, late_faults: Option<LateFaults>) -> Option<Text> {
     Some(Text::new(|language| Vec::from_iter(parts.iter().map(|it| it.get(language))).join("; ")))
 }
 
-/// Names the first fault that the end of the run has healed over a second before its `for` was over.
+/// Names the first fault that `duration` has ended over a second before its `for` was over.
 fn fault_cut_short(facts: &Facts<'_>) -> Option<Text> {
     let variant = facts.account.variant;
     let end_ms = facts.scenario.duration?.as_millis() as u64;

@@ -3,7 +3,7 @@
 //! The question is the first expectation that fails. Otherwise it is the harm that the file
 //! expects, or else the metric in which its variants differ.
 
-use faultline_account::{Bound, Harm, Harmed, View, Witness};
+use faultline_account::{Bound, Harm, Harmed, Period, View, Witness};
 use faultline_judge::Class;
 use faultline_scenario::{Comparison, Variant};
 use faultline_timeline::Metric;
@@ -140,10 +140,10 @@ fn witness_of(expectation: &ExpectationReport, facts: &Facts<'_>) -> Option<Witn
     }
 }
 
-/// The wait that gave a bare metric its value, if it has one.
-pub(crate) fn wait_behind(harm: Harm, facts: &Facts<'_>) -> Option<Harmed> {
+/// The entry that gave a bare metric its value, if it has one.
+pub(crate) fn entry_behind(harm: Harm, facts: &Facts<'_>) -> Option<Harmed> {
     let Harm::Beyond(Bound { view, metric, is_upper: true, .. }) = harm else { return None };
-    match facts.account.witness(view, metric, None)? {
+    match facts.account.witness(view, metric, Harm::of(metric))? {
         Witness::Entry(wait) => Some(*wait),
         Witness::Listed(_) => None,
     }
@@ -169,11 +169,21 @@ pub(crate) fn further_witnesses(
     for (index, expectation) in failed {
         let Some(entry) = largest_entry(expectation) else { continue };
         let mut earlier = first.iter().chain(all.iter().map(|(_, entry)| entry));
-        if !earlier.any(|other| (other.kind, other.scope) == (entry.kind, entry.scope)) {
+        if !earlier.any(|other| is_same_witness(other, &entry)) {
             all.push((index, entry));
         }
     }
     all
+}
+
+/// Two waits are the same if they share most of their time, such as a stall and the delay of the
+/// record that waited through it.
+fn is_same_witness(one: &Harmed, other: &Harmed) -> bool {
+    let Some((own, others)) = one.period().zip(other.period()) else {
+        return (one.kind, one.scope) == (other.kind, other.scope);
+    };
+    let shared = own.within(others).map(Period::length).unwrap_or_default();
+    one.scope == other.scope && shared * 4 >= own.length().max(others.length()) * 3
 }
 
 /// Makes a harm of a metric that no entry explains, so that experiments can measure it.

@@ -161,7 +161,7 @@ fn judge(
     let mut witness = None;
     let mut further = Vec::new();
     if depth == Depth::Stories {
-        witness = question.and_then(|asked| question::wait_behind(asked.harm?, &facts));
+        witness = question.and_then(|asked| question::entry_behind(asked.harm?, &facts));
         further = question::further_witnesses(&facts, &conclusion);
     }
 
@@ -186,9 +186,11 @@ fn judge(
     }
 
     let mut further_stories = Vec::new();
-    for (index, entry) in further.iter().filter(|_| can_explain) {
-        let story = run.tell_witness(entry, entry.kind).filter(|story| story.mode.is_some());
-        further_stories.extend(story.map(|story| (*index, story)));
+    if can_explain {
+        for (index, entry) in &further {
+            let story = run.tell_witness(entry, entry.kind).filter(|story| story.mode.is_some());
+            further_stories.extend(story.map(|story| (*index, story)));
+        }
     }
 
     let has_survived_faults = risks::has_survived_faults(&facts, &conclusion, &harms);

@@ -601,7 +601,7 @@ fn a_later_mode_does_not_explain_a_crash_loop() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_shorter_crash_loop_is_not_called_a_fix() {
     // A run waits longer for such a member, so it dies more often.
-    const PATIENT: &str = "config.'max.poll.interval.ms' = 1200000\n[expect]";
+    const PATIENT: &str = "config.'max.poll.interval.ms' = 3600000\n[expect]";
 
     let mut shorter_loops = 0;
     for usual in cases(2, 12).map(crash_loop) {

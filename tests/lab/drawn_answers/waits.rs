@@ -225,6 +225,12 @@ fn a_timeout_that_cannot_reach_the_waiting_client_is_no_fix() {
 
         let played = play(&case.text).investigated();
         played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+
+        // The timeout does reach the producer of a stage.
+        if member.contains("output") {
+            played.assert(played.recommends("request.timeout.ms="));
+            continue;
+        }
         played.assert(!played.recommends("request.timeout.ms="));
         played
             .assert(played.answer().contains("Advice See `faultline help coordinator-found-late"));

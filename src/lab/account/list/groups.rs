@@ -8,7 +8,6 @@ use faultline_timeline::Metric;
 use faultline_timeline::groups::{Consumers, GroupRecord, Reading, Stall, tolerated_wait};
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::order::Overtaken;
-use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::List;
@@ -37,9 +36,7 @@ impl List<'_> {
         self.add_passed();
         self.add_reprocessed(failover);
 
-        let first_fault = self.outcome.faults.iter().map(|fault| fault.at.since(Time::ZERO)).min();
-        let first_fault = first_fault.map(|after| self.outcome.started_at + after);
-        let consumers = timeline.consumers(overtaken, first_fault);
+        let consumers = timeline.consumers(overtaken, self.outcome.first_fault_at());
         for reading in &consumers.partitions {
             self.add_backlog(reading);
         }
@@ -124,8 +121,8 @@ impl List<'_> {
             return;
         }
 
-        for lag in &consumers.groups {
-            self.measure_in(Scope::CLUSTER.for_client(Client::Group(lag.group)), &[Harm::Stall]);
+        if !consumers.groups.is_empty() {
+            self.measure(View::SOURCE, &[Harm::Stall]);
         }
         for reading in &consumers.partitions {
             let scope = scope_of_reading(reading);

@@ -19,7 +19,6 @@ use rustc_hash::FxHashMap;
 
 pub(crate) use groups::scope_of_reading;
 pub use programs::ProgramWork;
-pub(crate) use writes::joined;
 
 use crate::{Client, Extent, Harm, Harmed, HarmedRecord, Scope, Symptom, View};
 

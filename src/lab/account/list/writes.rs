@@ -61,7 +61,7 @@ impl List<'_> {
         }
     }
 
-    /// Lists the longest write outage of each partition.
+    /// Lists the write outages of each partition.
     fn add_write_outages(&mut self) {
         let topics = self.topics_with_acks();
         if topics.is_empty() {
@@ -74,11 +74,10 @@ impl List<'_> {
 
         for outages in self.outcome.timeline.outages_of_producers() {
             let scope = Scope::of_partition(outages[0].partition);
-            let entries = joined(&outages).into_iter().map(|parts| Harmed {
-                extent: Extent::Waits(parts),
-                ..Harmed::new(Harm::WriteOutage, scope)
-            });
-            self.entries.extend(entries.max_by_key(Harmed::amount));
+            for parts in joined(&outages) {
+                let extent = Extent::Waits(parts);
+                self.entries.push(Harmed { extent, ..Harmed::new(Harm::WriteOutage, scope) });
+            }
         }
     }
 
@@ -103,7 +102,7 @@ impl List<'_> {
 
 /// Joins the outages of producers that overlap, and gives each moment to the first that waits.
 /// `outages` are those of one partition, in the order of their starts.
-pub(crate) fn joined(outages: &[Outage]) -> Vec<Vec<(Period, Waiter)>> {
+fn joined(outages: &[Outage]) -> Vec<Vec<(Period, Waiter)>> {
     let mut all: Vec<Vec<(Period, Waiter)>> = Vec::new();
     let mut reached = Moment::default();
     for outage in outages {

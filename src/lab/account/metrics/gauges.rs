@@ -7,7 +7,7 @@ use std::time::Duration;
 use faultline_judge::RunOutcome;
 use faultline_judge::check::Percentiles;
 use faultline_protocol::topic_of;
-use faultline_timeline::groups::Consumers;
+use faultline_timeline::groups::{Consumers, GroupLag};
 use faultline_timeline::mirror::Failover;
 use faultline_timeline::{GroupMetrics, Metric};
 use faultline_world::name::Name;
@@ -200,12 +200,21 @@ impl Gauges<'_> {
             self.raise(&self.views(peak.group, peak.partition), Metric::CommittedLag, peak.lag);
         }
 
-        // The run has recovered only if every group has.
-        let groups = consumers.groups.iter().filter(|_| are_waits_seen);
-        let recoveries =
-            groups.map(|lag| (lag.group, lag.recovery.map(|it| it.as_millis() as u64)));
+        if are_waits_seen {
+            self.add_recoveries(&consumers.groups);
+        }
+    }
+
+    /// The run has recovered only if every group with records has.
+    fn add_recoveries(&mut self, groups: &[GroupLag]) {
         let mut all = Vec::new();
-        for (group, ms) in recoveries {
+        for GroupLag { group, recovery, .. } in groups {
+            let group = *group;
+            if !self.values.contains_key(&(View::Group(group), Metric::Lag)) {
+                continue;
+            }
+
+            let ms = recovery.map(|it| it.as_millis() as u64);
             self.set(View::Group(group), Metric::Recovery, ms);
             all.push(ms);
         }

@@ -16,7 +16,7 @@ use itertools::Itertools as _;
 use super::is_end;
 use super::work::{Failure, removal, settled_share};
 use crate::story::Story;
-use crate::waiting::{Needs, ROUND_TRIP, Wait};
+use crate::waiting::{CoordinatorOf, Needs, ROUND_TRIP, Wait, siblings};
 
 /// Whether the wait of a whole member keeps it from the partition in which it has another wait.
 fn blocks(of_member: &Wait, in_partition: &Wait) -> bool {
@@ -191,8 +191,7 @@ impl Story<'_, '_> {
             Awaited::Processing | Awaited::Poll => {
                 self.decide_busy_member(group, wait, period, now)
             }
-            // The output waits in another partition than the one of this story.
-            Awaited::Output => None,
+            Awaited::Output => self.decide_waiting_output(wait.client, now),
             Awaited::Commit | Awaited::Transaction | Awaited::Offsets => {
                 self.decide_committing_member(wait, period, now)
             }
@@ -260,6 +259,26 @@ impl Story<'_, '_> {
         self.when_told(move |story| story.tell_uneven_assignment(group, member, now));
         self.when_told(move |story| story.tell_rejected_member(group, member, run.after(now)));
         Some(Mode::ConsumerBacklog)
+    }
+
+    /// Decides why the output of a member is not written. It waits in other partitions than the
+    /// one of this story.
+    fn decide_waiting_output(&mut self, member: Name, now: Time) -> Option<Mode> {
+        let run = self.run;
+        let output = run.workload(member)?.output()?;
+        let first = Name::from(format!("{}-0", output.topic));
+        let mut all = [first].into_iter().chain(siblings(run.variant, first));
+        let wait = all.find_map(|partition| run.wait(member, Some(partition), now))?;
+
+        match wait.awaited {
+            Awaited::Offsets => {
+                self.decide_coordinator(member, CoordinatorOf::Offsets, wait.period, now)
+            }
+            Awaited::Transaction => {
+                self.decide_coordinator(member, CoordinatorOf::Transactions, wait.period, now)
+            }
+            _ => self.decide_unavailable(wait.partition?, now, Needs::Isr),
+        }
     }
 
     /// Decides the wait of a record whose member is committing offsets or a transaction.

@@ -93,7 +93,8 @@ impl RandomScript {
             self.leader = other;
         }
         for &kind in harms {
-            *self.harm.entry(kind).or_default() += if kind.is_time() { wait_us } else { 1 };
+            let amount = self.harm.entry(kind).or_default();
+            *amount = if kind.is_time() { wait_us.max(*amount) } else { *amount + 1 };
         }
     }
 

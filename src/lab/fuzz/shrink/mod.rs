@@ -167,8 +167,10 @@ fn wrong_metrics<'a>(
         .iter()
         .filter(|claim| claim.has_failed())
         .map(|claim| claim.damage.map_or(claim.name, Damage::name).to_owned());
-    let unchecked = expectations.iter().filter(|claim| {
-        matches!(claim.check, Check::Unchecked(obstacle) if obstacle != Obstacle::FaultsTooLate)
+    // The search has chosen the faults, so their absence says nothing about the scenario.
+    let unchecked = expectations.iter().filter(|claim| match claim.check {
+        Check::Unchecked(Obstacle::FaultsTooLate | Obstacle::NoFault) => false,
+        check => matches!(check, Check::Unchecked(_)),
     });
     let unchecked = unchecked.map(|claim| format!("{}-unchecked", claim.name));
     failed.chain(unnamed.map(|finding| finding.rule.to_string())).chain(unchecked).collect()

@@ -367,9 +367,7 @@ fn why(run: &JudgedRun, qualifiers: &[String], language: Language) -> Option<Why
     mechanism(run, title, lines, language)
 }
 
-/// A mode that an earlier Why has described gets only its name.
 fn further_whys(run: &JudgedRun, language: Language) -> Vec<Why> {
-    let mut described = Vec::from_iter(run.first_story().and_then(|story| story.mode));
     let mut whys = Vec::new();
     for (index, story) in &run.further_stories {
         let Some(mode) = story.mode else { continue };
@@ -378,11 +376,7 @@ fn further_whys(run: &JudgedRun, language: Language) -> Vec<Why> {
         let title =
             qualified(language.plain("why"), &[name + &expectation.place(language)], language);
 
-        let mut sentences = Vec::new();
-        if !described.contains(&mode) {
-            sentences.extend(Worded::new(story, language).mechanism());
-            described.push(mode);
-        }
+        let mut sentences = Vec::from_iter(Worded::new(story, language).mechanism());
         sentences.extend(explained_part(story, language));
         whys.push(Why {
             title: title + &language.plain("colon") + &mode_text(mode.name(), mode, language),

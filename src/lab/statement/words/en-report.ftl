@@ -59,7 +59,7 @@ check-obstacle = {$kind ->
         [1] record
        *[other] records
         } could not be read
-    [no-fault] no fault happened
+    [no-fault] it counts from the first `[[fault]]`, and none happened
     [backlog-outlasts-load] the producers stopped before the backlog was gone
     [faults-too-late] every fault began after all work had ended
     [never-ended] that time had not ended when the run did

@@ -623,6 +623,9 @@ metric-sentence = {$metric ->
     [latency] One send in a hundred waited {DURATION($amount)} or longer
     [throughput] Only {$amount} sends a second were acknowledged
     [read-delay] A record stayed hidden from consumers for {DURATION($amount)}
+    [lost] {records} {were} lost
+    [duplicated] {records} {were} written more than once
+    [deleted] {records} {were} deleted
     [skipped] {records} {were} skipped
     [reprocessed] {records} {were} processed again
     [unprocessed] {records} {were} never processed

@@ -58,7 +58,7 @@ check-obstacle = {$kind ->
     [no-commit] 消费组没有提交已处理的消息，或者它是共享组
     [no-recovery] 消费组始终没有在目标集群上恢复消费
     [unreadable] 有 {$amount} 条消息无法读回
-    [no-fault] 没有发生任何故障
+    [no-fault] 它从第一个 `[[fault]]` 算起，而没有故障发生
     [backlog-outlasts-load] 积压尚未消除，生产者就已停止
     [faults-too-late] 所有故障都在负载结束后才开始
     [never-ended] 运行结束时，这段时间还没有结束

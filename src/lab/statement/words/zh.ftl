@@ -527,6 +527,9 @@ metric-sentence = {$variant ->
     [latency] 百分之一的发送等待了 {DURATION($amount)}或更久
     [throughput] 每秒只有 {$amount} 次发送得到确认
     [read-delay] 一条消息有 {DURATION($amount)}对消费者不可见
+    [lost] {$amount} 条消息丢失
+    [duplicated] {$amount} 条消息被重复写入
+    [deleted] {$amount} 条消息被删除
     [skipped] {$amount} 条消息被跳过
     [reprocessed] {$amount} 条消息被重复处理
     [unprocessed] {$amount} 条消息始终未被处理

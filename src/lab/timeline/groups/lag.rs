@@ -259,7 +259,9 @@ impl Timeline {
 /// is that of the fault if the lag only rose for moments, as any lag does by chance.
 fn recovered_at(lags: &[(Moment, u64)], fault: Time) -> Option<Time> {
     let (before, after) = lags.split_at(lags.partition_point(|(at, _)| at.at < fault));
-    let peak = before.iter().map(|(_, lag)| *lag).fold(0, u64::max);
+    // The backlog with which a group has started is not its usual lag.
+    let caught_up = before.iter().position(|(_, lag)| *lag == 0).unwrap_or(0);
+    let peak = before[caught_up..].iter().map(|(_, lag)| *lag).fold(0, u64::max);
 
     let mut recovered = fault;
     let mut above_since = None;

@@ -122,7 +122,7 @@ fn a_lag_that_stays_is_put_down_to_markers() {
         Look::plain(200),
         Detail::Brief,
     );
-    assert!(text.contains("only markers of transactions"), "{text}");
+    assert!(text.contains("ends with a marker"), "{text}");
 }
 
 #[test]
