@@ -6,7 +6,7 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::fix::Fix;
 use super::verdict::{Row, Variant};
-use super::{Answer, Event, Results, Timeline, Tone};
+use super::{Answer, Event, Results, Timeline, Tone, Why};
 use crate::look::wrap_at;
 use crate::{Look, wrap};
 
@@ -61,7 +61,9 @@ impl Answer {
             write_problem(&mut text, problem, look);
         }
 
-        text += &self.why_text(look);
+        if let Some(why) = &self.why {
+            write_why(&mut text, why, look);
+        }
         if let Some(timeline) = &self.timeline {
             text.push('\n');
             write_timeline(&mut text, timeline, look);
@@ -69,24 +71,14 @@ impl Answer {
         text
     }
 
-    /// Each Why, after an empty line.
-    fn why_text(&self, look: Look) -> String {
-        let mut text = String::new();
-        for why in self.why.iter().chain(&self.further_whys) {
-            text.push('\n');
-            look.write(&mut text, "1", &why.title);
-            if !why.text.is_empty() {
-                wrap(&mut text, &why.text, "  ", look);
-            }
-        }
-        text
-    }
-
-    /// The faults that are needed, the fix and the other harms.
+    /// The faults that are needed, each further Why, the fix and the other harms.
     pub fn second_part(&self, look: Look) -> String {
         let mut text = String::new();
         if let Some(needs) = &self.needs {
             wrap(&mut text, needs, "  ", look);
+        }
+        for why in &self.further_whys {
+            write_why(&mut text, why, look);
         }
 
         if let Some(fix) = &self.fix {
@@ -153,6 +145,14 @@ fn write_marked(
     let mut wrapped = String::new();
     wrap(&mut wrapped, prose, &format!("{lead}{mark} "), look);
     text.extend([lead, &look.paint(tone.code(), mark), &wrapped[lead.len() + mark.len()..]]);
+}
+
+fn write_why(text: &mut String, why: &Why, look: Look) {
+    text.push('\n');
+    look.write(text, "1", &why.title);
+    if !why.text.is_empty() {
+        wrap(text, &why.text, "  ", look);
+    }
 }
 
 /// The lines after the first are those of a program, and stay as they are.
