@@ -15,7 +15,7 @@ pub(crate) fn of(run: &JudgedRun) -> Option<Goal> {
     let harm = run.first_occurrence()?.harm;
     let must_pass = run.conclusion.verdict == Verdict::Unexpected;
     let Some(asked) = expectation_about(run, harm) else {
-        return Some(Goal { harm: harm, must_pass });
+        return Some(Goal { harm, must_pass });
     };
 
     if !asked.has_failed() {
@@ -31,7 +31,7 @@ pub(crate) fn of(run: &JudgedRun) -> Option<Goal> {
 
 /// The goal that a `harm` is gone, whatever the file expects.
 pub(crate) fn without(harm: Harm) -> Goal {
-    Goal { harm: harm, must_pass: false }
+    Goal { harm, must_pass: false }
 }
 
 /// The expectation that has made `harm` the question of a run.
