@@ -42,9 +42,9 @@ fn said(program: &str, directory: &Path, line: &str) -> (Option<i32>, String) {
 }
 
 /// A directory in which a program's file outlasts its run. A program gets copies of its own
-/// directory and of `/tmp`.
+/// directory and of `/tmp`, where the checkout itself may be.
 fn lasting_directory() -> tempfile::TempDir {
-    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
+    tempfile::tempdir_in("/var/tmp").unwrap()
 }
 
 /// Each way in which a scenario can start `script`.

@@ -222,20 +222,20 @@ fn a_commit_outage_counts_only_its_own_failures() {
 
 #[test]
 fn a_group_has_recovered_when_its_lag_last_returns_to_its_peak_before_the_fault() {
+    let before = "0 written a 0, 0 processes a 0, 1 written a 1, 2 processes a 1";
     let recovery = |rest: &str| {
-        let script =
-            format!("1 written a 0, 2 processes a 0, 11 written a 1, 12 written a 2, {rest}");
+        let script = format!("{before}, 11 written a 2, 12 written a 3, {rest}");
         let fault = Some(faultline_world::Time::from_millis(10_000));
         after(&script).consumers(&[], fault).groups[0].recovery.map(|time| time.as_secs())
     };
-    let drained = "20 processes a 1, 21 processes a 2";
-    assert_eq!(recovery(&format!("{drained}, 30 written a 3, 30 processes a 3")), Some(10));
+    let drained = "20 processes a 2, 21 processes a 3";
+    assert_eq!(recovery(&format!("{drained}, 30 written a 4, 30 processes a 4")), Some(10));
 
     // A rise for a moment is chance, and a longer one is a relapse.
     let again = |until| {
         format!(
-            "{drained}, 30 written a 3, 30 written a 4, {until} processes a 3, \
-             40 processes a 4, 50 written a 5, 50 processes a 5"
+            "{drained}, 30 written a 4, 30 written a 5, {until} processes a 4, \
+             40 processes a 5, 50 written a 6, 50 processes a 6"
         )
     };
     assert_eq!(recovery(&again(31)), Some(10));
