@@ -25,6 +25,7 @@ enum Problem {
 const OPEN: &[(&str, Problem)] = &[
     ("open-alarms/commit-stored-in-part", Problem::Alarm("consumer-position")),
     ("open-alarms/join-during-shutdown", Problem::Alarm("broken-promise")),
+    ("open-alarms/late-admission-after-power-loss", Problem::Alarm("candidate-completeness")),
     ("open-alarms/marker-after-unregistration", Problem::Alarm("stuck-transaction")),
     ("open-alarms/static-member-loses-assignment", Problem::Alarm("stuck-group")),
     ("open-alarms/torn-logs-of-failed-start", Problem::Alarm("corrupt-copy")),

@@ -397,3 +397,8 @@ fn shipped_scenarios_read_from_followers_and_change_the_order_of_records_without
         assert!(metrics_of(name, 0).total(Harm::Overtaken).amount > 0, "{name}");
     }
 }
+
+#[test]
+fn the_consumer_of_a_polling_producer_has_its_own_limits() {
+    judged(&text_of("limit-of-a-polling-producer"));
+}

@@ -1,6 +1,6 @@
 //! Looks up in the scenario each value that a process says it has applied.
 
-use faultline_config::{BrokerConfig, TopicConfig};
+use faultline_config::{BrokerConfig, ConsumerConfig, TopicConfig};
 use faultline_protocol::observe::{Limit, LimitEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Action, AdminAction, ProcessAction, Variant, Workload};
@@ -82,7 +82,8 @@ fn values_of(
     }
 }
 
-/// A member with an output also has a producer. Nobody knows the settings of a user's program.
+/// A member with an output also has a producer, and a producer with `polls` has a consumer with
+/// Java's defaults. Nobody knows the settings of a user's program.
 fn of_client(variant: &Variant, workload: &Workload, key: &str) -> Option<Vec<String>> {
     workload.client()?;
     let [mut own, _] = workload.entries(variant.cluster.release);
@@ -90,6 +91,9 @@ fn of_client(variant: &Variant, workload: &Workload, key: &str) -> Option<Vec<St
     let mut values = Vec::from_iter(own.remove(key));
     if let Some(output) = workload.output() {
         values.extend(output.config.entries().remove(key));
+    }
+    if workload.load().is_some_and(|load| load.polls.is_some()) {
+        values.extend(ConsumerConfig::default().entries().remove(key));
     }
     Some(values)
 }
