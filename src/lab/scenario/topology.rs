@@ -21,13 +21,15 @@ pub fn combined(variant: &Variant) -> Vec<(String, String)> {
     (1..).map(|id| machine_of(BrokerId(id))).zip(controllers).collect()
 }
 
-/// Adds the other half of each combined node among `machines`.
+/// Adds the other half of each combined node among `machines`, next to the half that is there. So a
+/// fault hits a node as one, before it hits the next.
 pub fn whole_nodes(mut machines: Vec<String>, combined: &[(String, String)]) -> Vec<String> {
     for (broker, controller) in combined {
-        match (machines.contains(broker), machines.contains(controller)) {
-            (true, false) => machines.push(controller.clone()),
-            (false, true) => machines.push(broker.clone()),
-            (true, true) | (false, false) => {}
+        let place = |half| machines.iter().position(|machine| machine == half);
+        match (place(broker), place(controller)) {
+            (Some(at), None) => machines.insert(at + 1, controller.clone()),
+            (None, Some(at)) => machines.insert(at + 1, broker.clone()),
+            (Some(_), Some(_)) | (None, None) => {}
         }
     }
     machines

@@ -1,7 +1,8 @@
 //! Harm to single clients: they died, they hang, or they waited for a record.
 
 use faultline_judge::breach::Breach;
-use faultline_scenario::Role;
+use faultline_protocol::topic_of;
+use faultline_scenario::{Role, Workload};
 use faultline_timeline::End;
 use faultline_timeline::groups::Consumers;
 use faultline_timeline::reads::longest_read_delays;
@@ -105,14 +106,20 @@ impl List<'_> {
         if !self.variant.has_transactions() {
             return;
         }
-        self.measure(View::SOURCE, &[Harm::ReadDelay]);
-        for reader in self.variant.workloads.iter().filter(|it| it.load().is_none()) {
-            for topic in reader.topics() {
-                self.measure(View::topic(topic), &[Harm::ReadDelay]);
-            }
+        let readers = self.variant.workloads.iter();
+        let readers = readers.filter(|it| it.load().is_none_or(|load| load.polls.is_some()));
+        for topic in readers.flat_map(Workload::topics) {
+            self.measure(View::SOURCE, &[Harm::ReadDelay]);
+            self.measure(View::topic(topic), &[Harm::ReadDelay]);
         }
 
         for delay in longest_read_delays(&self.outcome.history) {
+            // Only the final read has waited in a topic that nobody reads.
+            let view = View::topic(topic_of(&delay.partition));
+            if !self.measured.contains(&(view, Harm::ReadDelay)) {
+                continue;
+            }
+
             let client = self.outcome.timeline.client(delay.process).map(Client::Machine);
             let scope = Scope { client, ..Scope::of_partition(delay.partition) };
             let period = Period { from: delay.from, until: delay.until };
