@@ -53,7 +53,10 @@ fn repeated(
 ) -> Option<Allowance> {
     // The second copy becomes visible when its transaction ends.
     let date = log.end_of_transaction(second).max(first.event).max(second.event);
-    let aborted =
-        || [first, second].into_iter().find_map(|copy| aborted(judge, log, value, copy, date));
+
+    // The transaction of a crashed writer times out only after its successor has written again.
+    let is_aborted =
+        |copy: &Append| aborted(judge, log, value, copy, date.max(log.end_of_transaction(copy)));
+    let aborted = || [first, second].into_iter().find_map(is_aborted);
     judge.suspension(NoDuplicates, log, value, date).or_else(aborted)
 }
