@@ -7,8 +7,8 @@ use std::sync::Mutex;
 use anyhow::Context as _;
 use clap::Args;
 use faultline_durability::{Cluster, Depth, Durability, OnKafka, Plan, PlanError, Results, Step};
-use faultline_report::SCHEMA;
 use faultline_report::folder::OutputFolder;
+use faultline_report::{SCHEMA, set_options};
 use faultline_runner::pool::lock;
 use faultline_scenario::{Shipped, Source};
 
@@ -22,8 +22,9 @@ use super::{Exit, HumanOrJson, announce_report, folders, inform, interrupt, prin
 /// can still lose a record. One picture shows what five settings lose in seven incidents, and the
 /// search of `faultline explore` finds the fewest failures that lose a record.
 ///
-/// A scenario with `[tolerate]` gets the incidents of `faultline fuzz` under each setting instead,
-/// and the cheapest setting that meets its expectations and bears its load.
+/// A scenario with `[tolerate]` gets the incidents of `faultline fuzz` under its own settings and
+/// under each of the five instead, and the cheapest one that keeps its records and bears its load.
+/// Only lost and duplicated records count. `faultline fuzz` checks the other expectations.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -32,6 +33,7 @@ Examples:
 
 Exit codes:
   0  the report is written
+  1  it is written too, and the scenario's own settings lose records within its [tolerate]
   2  wrong usage, or a bad file
   3  runs could not finish, or Ctrl-C has ended them")]
 pub struct DurabilityArgs {
@@ -79,15 +81,20 @@ struct ClusterFiles {
     /// faults, variants and seed are not used.
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
+    /// Change a setting of the scenario without editing the file, as a Fix line prints it; may be
+    /// given several times.
+    #[arg(long, value_name = "KEY=VALUE", requires = "scenario")]
+    set: Vec<String>,
 }
 
 impl ClusterFiles {
-    fn cluster<'a>(&'a self, scenario: Option<&'a Source>) -> Cluster<'a> {
+    fn cluster<'a>(&'a self, scenario: Option<&'a Source>, text: Option<&'a str>) -> Cluster<'a> {
         Cluster {
             kafka: self.kafka.as_deref(),
             properties: self.properties.as_deref(),
             producer: self.producer.as_deref(),
             scenario,
+            changed_text: text,
         }
     }
 
@@ -99,18 +106,23 @@ impl ClusterFiles {
             .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())));
         let scenario = self.scenario.iter().map(|path| format!(" {}", path.display()));
         let kafka = self.kafka.iter().map(|kafka| format!(" --kafka {kafka}"));
-        scenario.chain(kafka).chain(files).collect()
+        scenario.chain(kafka).chain(files).chain([set_options(&self.set)]).collect()
     }
 }
 
 pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let scenario = args.cluster.scenario.as_deref().map(|it| shipped.find(it)).transpose()?;
+    let mut text = None;
     if let Some(source) = &scenario {
-        admit_whole(&source.load()?)?;
+        let (changed, own) = super::choice::read(source, &args.cluster.set)?;
+        admit_whole(&own)?;
+        if !args.cluster.set.is_empty() {
+            text = Some(changed);
+        }
     }
 
     let spinner = pool::spinner("comparing the settings");
-    let plan = match Plan::of(&args.cluster.cluster(scenario.as_ref())) {
+    let plan = match Plan::of(&args.cluster.cluster(scenario.as_ref(), text.as_deref())) {
         Err(PlanError::Files(mistakes)) => return Err(mistakes.into()),
         plan => plan?,
     };
@@ -145,7 +157,11 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
     inform(&format!("picture: {}", args.out.join("durability.svg").display()));
     announce_report(&args.out.join("report.html"), args.open);
 
-    let mut trials = results.choices.iter().flat_map(|choice| &choice.trials);
+    if results.loses_as_written() {
+        return Ok(Exit::Unexpected);
+    }
+
+    let mut trials = results.choices.iter().flat_map(|choice| choice.all_trials());
     let is_judged = trials.all(|trial| trial.unjudged == 0 || trial.breach.is_some());
     Ok(if is_judged && results.cells.iter().all(|cell| cell.unfinished == 0) {
         Exit::AsExpected

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use anyhow::Context as _;
 use faultline_experiment::{
     Budget, Original, Resources, Sweep, Workers, confirm, has_damage, has_failed_program,
-    investigate, investigate_programs, try_further_seeds,
+    investigate, investigate_programs, try_further_seeds, try_slow_links,
 };
 use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
@@ -601,10 +601,8 @@ impl<'a> Writer<'a> {
             return false;
         }
 
-        let budget = Budget::for_seeds(self.tasks.len());
-        lock(&self.collected[0]).reports.values().all(|run| {
-            run.has_survived_faults && !run.has_harm_in_question() && budget.is_enough_for(run)
-        })
+        let collected = lock(&self.collected[0]);
+        collected.reports.values().all(|run| run.has_survived_faults && !run.has_harm_in_question())
     }
 
     /// Tries further seeds if the faults have harmed no record. That changes no verdict.
@@ -627,8 +625,13 @@ impl<'a> Writer<'a> {
 
             let variant = self.tasks[index].variant;
             let resources =
-                Resources { budget, workers: workers.clone(), original: None, sweep: None };
-            report.further_seeds = try_further_seeds(scenario, variant, &report, resources);
+                || Resources { budget, workers: workers.clone(), original: None, sweep: None };
+            if budget.is_enough_for(&report) {
+                report.further_seeds = try_further_seeds(scenario, variant, &report, resources());
+            }
+            if report.further_seeds.as_ref().is_none_or(|further| further.harms.is_empty()) {
+                report.slow_links = try_slow_links(scenario, variant, &report, resources());
+            }
             lock(&self.collected[0]).reports.insert(index, report);
         }
     }

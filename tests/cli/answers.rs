@@ -153,7 +153,7 @@ fn fuzzing_without_expectations_lists_modes_whose_commands_show_them() {
     }
 
     let expecting = directory_with(&format!("{SCENARIO}[expect]\n'*' = {{ sent = '<= 40' }}\n"));
-    assert!(printed(fuzz, &expecting).starts_with("None of 6 runs failed."));
+    assert!(printed(fuzz, &expecting).contains("incidents failed. None of 6 runs failed."));
 }
 
 const CLEAN_STOP: &str = include_str!("../fixtures/answers/clean-stop-acks-1.toml");

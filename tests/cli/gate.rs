@@ -53,7 +53,10 @@ fn only_a_failure_without_the_table_points_to_it() {
         let here = directory_with(&text);
         let output = shell("faultline fuzz mine.toml --seeds 1 --no-shrink", &here);
         assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert_eq!(String::from_utf8_lossy(&output.stdout).contains("[tolerate]"), has_hint);
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout).replace('\n', " ").contains("add [tolerate]"),
+            has_hint
+        );
     }
 }
 

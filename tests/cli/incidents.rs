@@ -20,16 +20,19 @@ fn safe() -> String {
 fn fuzz(scenario: &str, options: &str) -> (i32, String) {
     let here = directory_with(scenario);
     let output = shell(&format!("faultline fuzz mine.toml {options}"), &here);
-    let text = String::from_utf8_lossy(&output.stdout);
-    (output.status.code().unwrap(), Vec::from_iter(text.split_whitespace()).join(" "))
+    (output.status.code().unwrap(), on_one_line(&output))
 }
 
-fn fuzz_json(scenario: &str) -> (i32, Value) {
+fn on_one_line(output: &std::process::Output) -> String {
+    Vec::from_iter(String::from_utf8_lossy(&output.stdout).split_whitespace()).join(" ")
+}
+
+pub fn fuzz_json(scenario: &str) -> (i32, Value) {
     let (code, text) = fuzz(scenario, "--seeds 1 --no-shrink --format json");
     (code, serde_json::from_str(&text).expect(&text))
 }
 
-fn row<'a>(report: &'a Value, name: &str) -> &'a Value {
+pub fn row<'a>(report: &'a Value, name: &str) -> &'a Value {
     let mut rows = report["incidents"].as_array().unwrap().iter();
     rows.find(|row| row["name"] == name).unwrap_or(&Value::Null)
 }
@@ -94,7 +97,7 @@ fn members_crash_during_their_work_whenever_they_start() {
 }
 
 #[test]
-fn a_limit_that_only_the_longer_load_breaks_is_left_to_the_seeds() {
+fn a_rate_that_breaks_a_limit_fails_but_a_number_of_records_is_judged_as_it_is() {
     let slow = "{ kind = 'consume', topic = 'orders', group = 'g', processing = '250ms' }, ";
     let scenario = safe()
         .replace("workload = [", &format!("workload = [{slow}"))
@@ -103,7 +106,11 @@ fn a_limit_that_only_the_longer_load_breaks_is_left_to_the_seeds() {
 
     let (code, text) = fuzz(&scenario, "--seeds 2");
     assert_eq!(code, 0, "{text}");
-    assert!(text.contains("Only random schedules keep your load, and check `lag <= 10`"), "{text}");
+    assert!(text.contains("Waits and totals were judged on your own records"), "{text}");
+
+    let endless = scenario.replace("records = 10, ", "") + "duration = '2s'";
+    let (code, report) = fuzz_json(&endless);
+    assert_eq!((code, &report["failures"][0]["incident"]), (1, &"no-fault".into()));
 }
 
 /// A frozen member that is alone stalls for as long as it is frozen. And librdkafka reads on
@@ -137,8 +144,8 @@ fn a_pass_says_what_was_extended_and_how_close_it_came() {
 
 #[test]
 fn an_incident_whose_state_never_comes_gets_no_tick() {
-    // The producer ends before a third record follows the chosen one.
-    let scenario = safe().replace("rate = 5", "rate = 5, exit-after = '1s'");
+    // The producer ends before a third record follows the first one.
+    let scenario = safe().replace("rate = 5", "rate = 5, exit-after = '300ms'");
     let (_, text) = fuzz(&scenario, "--seeds 1 --no-shrink");
     assert!(text.contains("a leader crashes not reached"), "{text}");
 }
@@ -148,7 +155,7 @@ fn a_limit_that_only_a_cut_breaks_names_an_option_with_which_the_file_passes() {
     let scenario = safe().replace("lost = 0", "write-outage = '< 40s'");
     let (code, report) = fuzz_json(&scenario);
     let set = report["exclusion"]["set"].as_str().unwrap();
-    assert_eq!((code, set), (1, "tolerate.kinds=crash,lost-disk"));
+    assert_eq!((code, set), (1, "tolerate.kinds=-partial-cut"));
     assert_eq!(fuzz(&scenario, &format!("--seeds 1 --set {set}")).0, 0);
 
     let (_, report) = fuzz_json(&scenario.replace("40s", "2s"));
@@ -189,7 +196,7 @@ value-bytes = 1000
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn only_a_failure_at_full_size_is_one() {
+fn a_wait_on_a_copy_fails_only_if_it_does_at_full_size() {
     let (code, report) = fuzz_json(LARGE);
     assert_eq!(code, 0, "{report}");
     let calm = row(&report, "no-fault");
@@ -201,13 +208,107 @@ fn only_a_failure_at_full_size_is_one() {
     assert_eq!((code, &report["failures"][0]["incident"]), (1, &"no-fault".into()));
 }
 
-/// A producer with a short `delivery.timeout.ms` fails when it is cut off, and no search does that.
 #[test]
-fn a_pass_names_the_cut_of_a_client_that_it_has_not_tried() {
-    for (limit, is_named) in [("lost = 0", false), ("failed = 0", true)] {
-        let scenario = safe().replace("'partial-cut', 'lost-disk'", "'isolate'");
-        let (code, text) = fuzz(&scenario.replace("lost = 0", limit), "--seeds 1");
-        assert_eq!(code, 0, "{text}");
-        assert_eq!(text.contains("Not tried: cutting off a client"), is_named, "{text}");
+fn the_failed_sends_of_a_producer_that_the_search_cuts_off_do_not_count_but_its_own_fault_does() {
+    let scenario = safe()
+        .replace("records = 10, ", "")
+        .replace("'partial-cut', 'lost-disk'", "'isolate'")
+        .replace("lost = 0", "failed = 0")
+        + "duration = '140s'\n";
+    let (code, report) = fuzz_json(&scenario);
+    assert_eq!(code, 0, "{report}");
+    assert_eq!(row(&report, "client-cut")["expectations"][0]["not_judged"], "client-away");
+
+    let own =
+        "fault = [{ at = '1s', do = 'isolate', target = 'client(producer-1)', for = '130s' }]";
+    let (code, report) = fuzz_json(&(scenario + own));
+    assert_eq!((code, &report["failures"][0]["incident"]), (1, &"own-faults".into()));
+}
+
+#[test]
+fn an_own_fault_that_never_begins_prevents_a_pass() {
+    let own = "fault = [{ when = 'isr(orders-0).size == 1', do = 'crash', target = 'broker(1)' }]";
+    let (code, report) = fuzz_json(&(safe().replace("'partial-cut', 'lost-disk'", "") + own));
+    assert_eq!((code, &report["incidents"][0]["result"]), (1, &"not-reached".into()), "{report}");
+}
+
+#[test]
+fn tolerate_says_which_clients_may_be_away_and_for_how_long() {
+    let members = "{ kind = 'consume', topic = 'orders', group = 'g', clients = 2, static = true, \
+                   config = { 'session.timeout.ms' = 100000 } }, ";
+    let scenario = safe()
+        .replace("workload = [", &format!("workload = [{members}"))
+        .replace("records = 10, rate = 5", "rate = 1")
+        .replace("'crash', 'partial-cut', 'lost-disk'", "'stop', 'member-crash'")
+        .replace("lost = 0", "stall = '< 60s'")
+        + "duration = '10s'";
+
+    for (set, expected, said) in [
+        ("kinds=+stop", 1, "one member of each group may be away for 318 s"),
+        ("clients-away=30s", 0, "one member of each group may be away for 30 s"),
+        ("kinds=-member-crash", 0, "a member crashes;"),
+    ] {
+        let (code, text) = fuzz(&scenario, &format!("--seeds 1 --no-shrink --set tolerate.{set}"));
+        assert!(code == expected && text.contains(said), "{set}: {text}");
     }
+}
+
+#[test]
+fn a_table_with_six_expectations_fits_80_columns() {
+    let limits = "lost = 0, duplicated = 0, write-outage = '< 15s', latency = '< 20s', \
+                  total-write-outage = '< 30s', under-replicated = '< 10m'";
+    let here = directory_with(&safe().replace("lost = 0", limits));
+    let output = shell("faultline fuzz mine.toml --seeds 1 --no-shrink", &here);
+
+    let text = String::from_utf8_lossy(&output.stdout);
+    let mut table = text.lines().take_while(|line| !line.contains("incidents failed"));
+    assert!(table.all(|line| line.chars().count() <= 80), "{text}");
+}
+
+pub fn fixture(name: &str) -> String {
+    let path = format!("{}/tests/fixtures/searches/{name}.toml", env!("FAULTLINE_ROOT"));
+    std::fs::read_to_string(path).unwrap()
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn harm_on_a_thin_copy_is_a_failure_whose_file_fails_by_itself() {
+    let large = fixture("roll-copy").replace("\nfault = ", "\n# ").replace("45s", "2s");
+    let here = directory_with(&large);
+    let output = shell("faultline fuzz mine.toml --seeds 1 --no-shrink --out found", &here);
+
+    let text = on_one_line(&output);
+    assert!(text.contains("with 24 of your 2000 records a second: duplicated"), "{text}");
+    let again = shell("faultline run found/mine-duplicate.toml --no-experiments", &here);
+    assert_eq!([output.status.code(), again.status.code()], [Some(1); 2]);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_run_that_passes_with_acks_1_names_a_seed_that_loses_records_on_slow_links() {
+    let here = directory_with(&fixture("acks-1-leader-crash"));
+    let output = shell("faultline run mine.toml --format json", &here);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let slow = &report["runs"][0]["slow_links"];
+    assert_eq!((output.status.code(), &slow["harms"][0]["harm"]), (Some(0), &"lost".into()));
+
+    let options = format!("--seed {} --set latency=20ms..60ms", slow["harms"][0]["seed"]);
+    let again = shell(&format!("faultline run mine.toml {options} --no-experiments"), &here);
+    assert_eq!(again.status.code(), Some(1));
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn durability_asks_only_about_records_and_fails_if_the_file_itself_loses_some() {
+    let here = directory_with(&fixture("durability-skipped"));
+    let output = shell("faultline durability mine.toml", &here);
+    let text = on_one_line(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    for part in ["no fault happens ✓ ✓ ✓ ✓ ✓ ✓", "`faultline fuzz mine.toml` checks skipped"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+
+    let weak = shell("faultline durability mine.toml --set acks=1", &here);
+    assert_eq!(weak.status.code(), Some(1));
 }

@@ -195,10 +195,11 @@ expect.'*' = { lost = 0 }
 
 #[test]
 fn a_failure_is_saved_before_it_is_shrunk_and_ctrl_c_keeps_the_smallest_so_far() {
-    // This seed draws seven faults, so the shrinker has several to remove. A file that counts all
-    // its records gets no incidents, and keeps its load.
-    let line = "fuzz own.toml --seed 4 --failures 1 --format json --jobs 1";
-    let mut running = Running::start(line, &FRAGILE.replace("lost = 0", "read = '>= 10000'"));
+    // No incident has these kinds. This seed draws three faults, so the shrinker can remove some.
+    let kinds = "machines = 1, kinds = ['disk-error', 'late-metadata', 'overload', 'reassign']";
+    let scenario = FRAGILE.replace("machines = 1", kinds).replace("rate = 500", "rate = 100");
+    let line = "fuzz own.toml --seed 11 --failures 1 --format json --jobs 1";
+    let mut running = Running::start(line, &scenario);
     let mut stderr = BufReader::new(running.child.stderr.take().unwrap());
     let said = read_until(&mut stderr, "Shrinking");
 

@@ -10,22 +10,10 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::answers::{directory_with, shell};
+use crate::incidents::{fixture, fuzz_json, row};
 
-const REPORT: &str = "# Weak setups that the fuzzer finds
-
-Each setup has one textbook weakness, a schedule by hand that breaks it, and a safe twin.
-They are in `tests/fixtures/weak`. Both files got `faultline fuzz FILE --seeds 100 --failures 1`.
-
-The incidents were designed without sight of the last fifteen setups. At the first try, they found
-17 of the 20, and random schedules two more. Both missed `unclean-election`. That one,
-`application-resends` and `offset-reset-latest` have since led to changes of the incidents, so this
-table no longer predicts how often a new weakness is found.
-
-`FAULTLINE_BLESS=1 cargo xtask test weak-setups` writes this file.
-
-| Setup | Weakness | Found | Safe twin |
-|---|---|---|---|
-";
+/// The last line of the heading of the report's first table.
+const RULE: &str = "|---|---|---|---|\n";
 
 fn root() -> &'static Path {
     Path::new(env!("FAULTLINE_ROOT"))
@@ -67,7 +55,7 @@ fn the_schedule_by_hand_breaks_each_weak_file_and_not_its_twin() {
 fn campaigns_find_each_weakness_and_pass_each_twin() {
     let fuzz = "fuzz mine.toml --seeds 100 --failures 1 --no-shrink";
 
-    let mut table = REPORT.to_owned();
+    let mut table = String::new();
     let mut wrong = Vec::new();
     for setup in setups() {
         let name = setup.file_name().unwrap().to_string_lossy();
@@ -96,7 +84,36 @@ fn campaigns_find_each_weakness_and_pass_each_twin() {
 
     println!("{table}");
     if std::env::var_os("FAULTLINE_BLESS").is_some() {
-        fs::write(root().join("reports/weak-setups.md"), &table).unwrap();
+        let path = root().join("reports/weak-setups.md");
+        let text = fs::read_to_string(&path).unwrap();
+        let (before, rows) = text.split_once(RULE).unwrap();
+        let (_, after) = rows.split_once("\n\n").unwrap();
+        fs::write(path, format!("{before}{RULE}{table}\n{after}")).unwrap();
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+#[ignore = "long; `cargo xtask test weak-setups` runs it"]
+fn campaigns_that_once_passed_fail_for_their_weakness_and_their_twins_pass() {
+    for (name, incident) in [
+        ("resend-and-failed", Some("client-cut")),
+        ("resend-and-acked", Some("client-cut")),
+        ("slow-member", Some("no-fault")),
+        ("small-retention", Some("client-crash")),
+        ("static-long-session", Some("client-crash")),
+        ("consumers-one-zone", Some("outage")),
+        ("acks-1-named-kinds", Some("leader-crash")),
+        ("roll-copy", Some("own-faults")),
+        ("resend-safe", None),
+        ("small-retention-safe", None),
+        ("static-long-session-safe", None),
+        ("consumers-one-zone-safe", None),
+    ] {
+        let (code, report) = fuzz_json(&fixture(name));
+        assert_eq!(code, i32::from(incident.is_some()), "{name}: {report}");
+        if let Some(incident) = incident {
+            assert_eq!(row(&report, incident)["result"], "failed", "{name}: {report}");
+        }
+    }
 }

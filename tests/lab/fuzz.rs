@@ -21,6 +21,8 @@ use proptest::test_runner::{FileFailurePersistence, RngSeed};
 fn essence(mut scenario: Scenario) -> Scenario {
     scenario.file.clear();
     scenario.name.clear();
+    // A written file counts the records of each rate.
+    scenario.gives_records = true;
     for fault in scenario.variants.iter_mut().flat_map(|variant| &mut variant.faults) {
         fault.line = 0;
         // As written: `20kB/s` and `20000B/s` are the same action.

@@ -104,7 +104,12 @@ fn writes_that_stop_for_as_long_as_a_rack_is_down_fail_a_limit_above_all_timeout
 fn a_tolerated_kind_is_drawn_and_no_other() {
     for kind in FaultKind::all() {
         let table = format!("racks = 1, kinds = ['{}']", kind.name());
-        let own = read(&ONE_ZONE.replace("racks = 1", &table));
+        let mut text = ONE_ZONE.replace("racks = 1", &table);
+        if kind == FaultKind::MemberCrash {
+            let member = "{ kind = 'consume', topic = 'payments', group = 'g', clients = 2 }";
+            text = text.replace("workload = [", &format!("workload = [{member}, "));
+        }
+        let own = read(&text);
 
         let mut drawn = 0;
         for seed in 1..=5 {

@@ -24,7 +24,7 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 const SERVICES: u64 = 2_000;
 
 /// What a law says about one service.
-enum Finding {
+pub enum Finding {
     /// The service does not meet the law's condition.
     NotApplicable,
     Holds,
@@ -32,7 +32,7 @@ enum Finding {
     Broken(Service, String),
 }
 
-fn service_of(settings: Settings, seed: u64) -> Service {
+pub fn service_of(settings: Settings, seed: u64) -> Service {
     let mut runner =
         TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
     services(settings).new_tree(&mut runner).expect("nothing is filtered").current()
@@ -40,7 +40,10 @@ fn service_of(settings: Settings, seed: u64) -> Service {
 
 /// Checks a law on a sample of the services, of which at least a tenth must meet its condition.
 fn check(settings: &[Settings], quick: usize, law: impl Fn(Service) -> Finding + Sync) {
-    let seeds = sample(quick, 1..=SERVICES);
+    check_on(sample(quick, 1..=SERVICES), settings, law);
+}
+
+pub fn check_on(seeds: Vec<u64>, settings: &[Settings], law: impl Fn(Service) -> Finding + Sync) {
     let examine =
         |seed: u64| (seed, law(service_of(settings[seed as usize % settings.len()], seed)));
 
@@ -69,7 +72,7 @@ fn outcome_of(scenario: &Scenario) -> RunOutcome {
     run_one(scenario, 0, scenario.seed, RunOptions::default())
 }
 
-fn judged(service: &Service) -> JudgedRun {
+pub fn judged(service: &Service) -> JudgedRun {
     let scenario = service.scenario();
     JudgedRun::with_metrics(&scenario, 0, &outcome_of(&scenario))
 }

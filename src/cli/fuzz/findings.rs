@@ -127,7 +127,7 @@ impl<'a> Findings<'a> {
         write_page(&mut report, self.out, &path, files::UNLISTED, jobs)?;
         lock(&self.of_incidents)[0] = report.clone();
 
-        incidents::play_remedy(&mut report, self.args.jobs);
+        incidents::play_remedy(self.campaign, &mut report, self.args.jobs);
         lock(&self.of_incidents)[0] = report;
         Ok(())
     }
@@ -165,7 +165,7 @@ impl<'a> Findings<'a> {
         note(&report);
 
         if !self.tables.is_empty() {
-            incidents::play_remedy(&mut report, self.args.jobs);
+            incidents::play_remedy(self.campaign, &mut report, self.args.jobs);
             note(&report);
         }
         Ok(())

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use faultline_fuzz::campaign::Campaign;
-use faultline_fuzz::incidents::{Row, Table};
+use faultline_fuzz::campaign::{Campaign, UserScenario};
+use faultline_fuzz::incidents::Table;
 use faultline_fuzz::shard::Plan as _;
 use faultline_judge::Signature;
-use faultline_report::Language;
+use faultline_scenario::with_overrides;
 use faultline_search_report::campaign::{FailureReport, Printer, WithRemedy};
 use faultline_search_report::found;
+use itertools::Itertools as _;
 
 use crate::{inform, pool, print, stdout_look};
 
@@ -16,32 +17,27 @@ use crate::{inform, pool, print, stdout_look};
 /// otherwise to stderr.
 pub(crate) fn play(campaign: &Campaign, jobs: Option<u16>, is_for_people: bool) -> Vec<Table> {
     let Some(own) = &campaign.own else { return Vec::new() };
-    let scenario = own.scenario().expect("checked before the campaign began");
-    let tolerance = scenario.variants[0].tolerance.as_ref();
     let pool = pool::of(jobs);
 
     // The final report prints to stdout too, and fails then if that is closed.
     let show = |text: String| {
         if is_for_people {
             let _ = print(&text);
-        } else {
+        } else if !text.is_empty() {
             inform(text.trim_end_matches('\n'));
         }
     };
 
     let mut tables = Vec::new();
     for mut table in campaign.tables() {
-        let printer = Printer::new(&table, &own.file, tolerance, stdout_look());
+        let printer = Printer::new(&table, &own.file, stdout_look());
         show(printer.heading());
         table.play(&pool, &|row| show(printer.row(row)));
         show(printer.footer(&table));
 
-        if table.rates().is_some() && table.rows.iter().any(Row::has_failed) {
-            inform("Repeating the failures at full size.");
-            table.confirm(usize::MAX, &pool);
-            for (row, _) in table.failures() {
-                inform(&format!("Confirmed: it fails when {}.", row.title.say(Language::English)));
-            }
+        if table.has_unconfirmed() {
+            inform("Repeating the worst wait at full size.");
+            table.confirm();
         }
         tables.push(table);
     }
@@ -68,13 +64,23 @@ pub(crate) fn failures(campaign: &Campaign, tables: &[Table]) -> Vec<(FailureRep
     all
 }
 
-/// Plays the incidents again with the remedy of a failure, and notes those that still fail.
-pub(crate) fn play_remedy(failure: &mut FailureReport, jobs: Option<u16>) {
-    let Some(remedy) = failure.run.as_ref().and_then(|run| run.remedy.as_ref()) else { return };
-    let Ok(changed) = faultline_scenario::parse("remedy", "", &remedy.scenario) else { return };
+/// Plays the incidents on the user's scenario with the remedy of a failure, and notes those that
+/// still fail. A remedy that `--set` cannot express is not played.
+pub(crate) fn play_remedy(campaign: &Campaign, failure: &mut FailureReport, jobs: Option<u16>) {
+    let Some(own) = &campaign.own else { return };
+    let remedy = failure.run.as_ref().and_then(|run| run.remedy.as_ref());
+    let Some(set) = remedy.and_then(|remedy| remedy.set.as_ref()) else { return };
+
+    let whole = faultline_scenario::parse("own", &own.file, &own.text).expect("it was read before");
+    let Ok((text, _)) = with_overrides(&whole, &own.text, set) else { return };
+    let own = Some(UserScenario { text, ..own.clone() });
 
     inform("Playing the incidents with that change.");
-    let Some(mut table) = Table::new(&changed, 0) else { return };
-    table.play(&pool::of(jobs), &|_| ());
-    failure.with_remedy = Some(WithRemedy::of(&table));
+    let mut tables = Campaign { own, ..campaign.clone() }.tables().collect_vec();
+    for table in &mut tables {
+        table.play(&pool::of(jobs), &|_| ());
+    }
+    if !tables.is_empty() {
+        failure.with_remedy = Some(WithRemedy::of(&tables));
+    }
 }

@@ -71,10 +71,10 @@ does not pass. With --on, --time waits for the clusters that have begun.
 With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was
 interrupted.", super::EXIT_CODES))]
 pub struct FuzzArgs {
-    /// A scenario file, or the name of a shipped one. Its cluster, topics and clients are kept, and
-    /// it meets about a dozen named incidents, and then random faults. A run fails if it breaks
-    /// what the scenario expects, or shows a bug. If it expects nothing, the failure modes of the
-    /// random runs are listed. Its table `[tolerate]` limits the faults.
+    /// A scenario file, or the name of a shipped one. Its cluster, topics and clients are kept. It
+    /// meets its own faults, about fifteen named incidents, and then random faults. A run fails if
+    /// it breaks what the scenario expects, or shows a bug. If it expects nothing, the failure
+    /// modes of the random runs are listed. Its table `[tolerate]` limits the faults.
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
     #[command(flatten)]
@@ -381,7 +381,7 @@ fn own_cluster(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result
     if let Some(tolerance) = &scenario.variants[0].tolerance {
         check_known_defects(&tolerance.known_defects).with_context(|| own.file.clone())?;
     }
-    Ok(own.with_checked_load())
+    Ok(own)
 }
 
 pub(crate) fn check_known_defects(names: &[String]) -> anyhow::Result<()> {

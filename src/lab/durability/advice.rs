@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use unicode_width::UnicodeWidthStr as _;
 
-use super::cluster::{ACKS_1, FLUSH, MIN_ISR_2, SETTINGS, WITHOUT_ELR};
+use super::cluster::{ACKS_1, AS_WRITTEN, FLUSH, MIN_ISR_2, SETTINGS, WITHOUT_ELR};
 use super::columns::ZONE_POWER_LOSS;
 use super::load::micros;
 use super::report::Words;
@@ -56,7 +56,7 @@ impl Durability<'_> {
                 None => self.why_none(choice, words),
             },
             file: setting.map(|_| file_of(choice)),
-            evidence: choice.trials.iter().map(|trial| evidence(choice, trial, words)).collect(),
+            evidence: choice.all_trials().map(|trial| evidence(choice, trial, words)).collect(),
         }
     }
 
@@ -68,7 +68,7 @@ impl Durability<'_> {
         let tolerance = &demand.tolerance;
         let mut kinds = None;
         if tolerance.kinds != FaultKind::defaults() {
-            kinds = Some(tolerance.kinds.iter().map(|kind| kind.name()).join(", "));
+            kinds = Some(tolerance.written_kinds().join(", "));
         }
         let fields =
             json!({ "racks": tolerance.racks, "servers": tolerance.machines, "only": kinds });
@@ -132,11 +132,6 @@ impl Durability<'_> {
         if self.plan.demand.as_ref().is_some_and(Demand::depends_on_length) {
             let seconds = choice.tables[setting].long_fault_s;
             sentences.push(words.say("remains-longer", json!({ "load": seconds })));
-        }
-        if let Some(demand) = &self.plan.demand
-            && !demand.unchecked.is_empty()
-        {
-            sentences.push(words.say("remains-unchecked", json!({ "names": demand.unchecked })));
         }
         words.language.paragraph(sentences)
     }
@@ -302,7 +297,7 @@ impl Durability<'_> {
             let text = faultline_scenario::render(&scenario, &[]);
             folder.write(file_of(choice), text)?;
 
-            for trial in &choice.trials {
+            for trial in choice.all_trials() {
                 if let Some(breach) = &trial.breach {
                     folder.write(breach_file(choice, trial), &breach.scenario)?;
                 }
@@ -330,6 +325,11 @@ fn evidence(choice: &Choice, trial: &Trial, words: Words) -> String {
         return words.say("trial-failed", fields);
     }
 
+    if trial.setting == AS_WRITTEN {
+        let is_known = trial.unjudged == 0 && trial.survived > 0;
+        let fields = json!({ "count": trial.survived, "is_known": is_known });
+        return words.say("trial-as-written", fields);
+    }
     if choice.met_by().is_none() {
         let fields =
             json!({ "setting": setting, "count": trial.unjudged, "file": file_of(choice) });

@@ -12,7 +12,7 @@ use faultline_runner::table::{self, Pool};
 use faultline_scenario::{FaultKind, Scenario, render};
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{FLUSH, SETTINGS};
+use super::cluster::{AS_WRITTEN, FLUSH, SETTINGS};
 use super::situation::Situation;
 use super::{Depth, Plan};
 
@@ -34,6 +34,9 @@ pub struct Choice {
     /// The incidents under each setting. Only a user's situation has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<Incidents>,
+    /// The search of a user's file with its own settings, if it has one variant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_written: Option<(Trial, Incidents)>,
 }
 
 /// The table of `faultline fuzz` under one setting.
@@ -58,11 +61,13 @@ pub struct Trial {
     pub breach: Option<Breach>,
 }
 
-/// A run that has failed an expectation at full size.
+/// A run that has failed an expectation.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Breach {
     pub metric: String,
     pub found: String,
+    #[serde(default)]
+    pub is_loss: bool,
     /// `None` for a random schedule.
     pub incident: Option<Title>,
     pub known_defects: Vec<String>,
@@ -89,6 +94,11 @@ impl Choice {
         SETTINGS.iter().position(|setting| setting.name == last.setting)
     }
 
+    /// The trial of the file's own settings, and then the others.
+    pub fn all_trials(&self) -> impl Iterator<Item = &Trial> {
+        self.as_written.iter().map(|(trial, _)| trial).chain(&self.trials)
+    }
+
     /// Whether the trials so far leave a reason to try a more expensive setting.
     fn needs(&self, setting: usize) -> bool {
         let Some(cheaper) = self.trials.last() else { return true };
@@ -97,9 +107,20 @@ impl Choice {
     }
 }
 
+impl Incidents {
+    fn of(setting: &str, table: Table) -> Incidents {
+        Incidents {
+            setting: setting.to_owned(),
+            rate_of_copy: table.rates().map(|[small, _]| small),
+            long_fault_s: table.long_fault().as_secs(),
+            incidents: table.rows,
+        }
+    }
+}
+
 impl Trial {
-    fn new(setting: usize) -> Trial {
-        Trial { setting: SETTINGS[setting].name.to_owned(), survived: 0, unjudged: 0, breach: None }
+    fn new(setting: &str) -> Trial {
+        Trial { setting: setting.to_owned(), survived: 0, unjudged: 0, breach: None }
     }
 
     fn add(&mut self, case: &Case, incident: Option<Title>) {
@@ -109,9 +130,13 @@ impl Trial {
             return;
         };
 
-        self.breach.get_or_insert(Breach {
+        if self.breach.as_ref().is_some_and(|known| known.is_loss || loss.is_none()) {
+            return;
+        }
+        self.breach = Some(Breach {
             metric: failed.metric.clone(),
             found: failed.text.clone(),
+            is_loss: loss.is_some(),
             incident,
             known_defects: case.known_defects.clone(),
             may_need_flush: loss.is_some()
@@ -142,9 +167,23 @@ impl Plan {
         pool: Pool<'_>,
         on_step: &dyn Fn(Step<'_>),
     ) -> Choice {
-        let mut choice = Choice { situation, trials: vec![], loses_in: vec![], tables: vec![] };
+        let mut choice = Choice {
+            situation,
+            trials: vec![],
+            loses_in: vec![],
+            tables: vec![],
+            as_written: None,
+        };
         let is_own = situation == Situation::Yours;
         let drawn = if is_own { depth.drawn * OWN_EFFORT } else { depth.drawn };
+
+        if let Some(scenario) = self.as_written()
+            && let Some(mut table) = played(&scenario, pool)
+        {
+            let trial = trial(AS_WRITTEN, &scenario, &mut table, drawn, pool);
+            on_step(Step::Trial(&choice, &trial));
+            choice.as_written = Some((trial, Incidents::of(AS_WRITTEN, table)));
+        }
 
         for (setting, row) in SETTINGS[..=FLUSH].iter().enumerate() {
             let is_tried = self.candidates(situation).contains(&setting) && choice.needs(setting);
@@ -155,22 +194,17 @@ impl Plan {
             // Where some loss is fine, nothing is expected, so nothing has to be tried.
             let scenario = self.in_situation(situation, setting);
             let Some(mut table) = played(&scenario, pool) else {
-                choice.trials.push(Trial::new(setting));
+                choice.trials.push(Trial::new(row.name));
                 continue;
             };
 
             if is_tried {
-                let trial = trial(setting, &scenario, &mut table, drawn, pool);
+                let trial = trial(row.name, &scenario, &mut table, drawn, pool);
                 on_step(Step::Trial(&choice, &trial));
                 choice.trials.push(trial);
             }
             if is_own {
-                let incidents = Incidents {
-                    setting: row.name.to_owned(),
-                    rate_of_copy: table.rates().map(|[small, _]| small),
-                    long_fault_s: table.long_fault().as_secs(),
-                    incidents: table.rows,
-                };
+                let incidents = Incidents::of(row.name, table);
                 on_step(Step::Incidents(&incidents));
                 choice.tables.push(incidents);
             }
@@ -188,21 +222,21 @@ impl Plan {
 }
 
 fn played(scenario: &Scenario, pool: Pool<'_>) -> Option<Table> {
-    let mut table = Table::new(scenario, 0)?;
+    let mut table = Table::of_setting(scenario)?;
     table.play(pool, &|_| ());
     Some(table)
 }
 
 /// Judges a setting by its `table`, and then by so many `drawn` schedules.
 fn trial(
-    setting: usize,
+    setting: &str,
     scenario: &Scenario,
     table: &mut Table,
     drawn: u64,
     pool: Pool<'_>,
 ) -> Trial {
     let mut trial = Trial::new(setting);
-    table.confirm(1, pool);
+    table.confirm();
     for (row, case) in table.failures() {
         trial.add(case, Some(row.title));
     }
@@ -210,7 +244,7 @@ fn trial(
         return trial;
     }
 
-    let own = UserScenario::new("", &render(scenario, &[])).with_checked_load();
+    let own = UserScenario::new("", &render(scenario, &[]));
     let campaign = Campaign { own: Some(own), ..Campaign::plain(Profile::All, u64::MAX) };
     let tables = std::slice::from_ref(&*table);
 

@@ -22,6 +22,8 @@ pub struct Cluster<'a> {
     pub producer: Option<&'a Path>,
     /// A scenario whose cluster, topics, load and `[tolerate]` are used, and whose faults are not.
     pub scenario: Option<&'a Source>,
+    /// The text of that scenario, if `--set` has changed it.
+    pub changed_text: Option<&'a str>,
 }
 
 impl Cluster<'_> {
@@ -30,9 +32,8 @@ impl Cluster<'_> {
     /// # Errors
     /// Every mistake in the files.
     pub(crate) fn read(&self) -> Result<(Scenario, String), ScenarioError> {
-        let (file, text) = match self.scenario {
-            // Mistakes in the file itself are reported with its own lines.
-            Some(source) => (source.load()?.file, source.text().unwrap_or_default()),
+        let (file, text) = match self.users_scenario()? {
+            Some((own, text)) => (own.file, text),
             None => (String::new(), include_str!("cluster.toml").to_owned()),
         };
         let mut document: DocumentMut = text.parse().expect("it was read as TOML before");
@@ -79,8 +80,17 @@ impl Cluster<'_> {
 
     /// What the first variant of the user's scenario must survive.
     pub(crate) fn demand(&self) -> Result<Option<Demand>, ScenarioError> {
+        Ok(self.users_scenario()?.and_then(|(own, _)| Demand::of(&own)))
+    }
+
+    /// Mistakes in the file itself are reported with its own lines.
+    fn users_scenario(&self) -> Result<Option<(Scenario, String)>, ScenarioError> {
         let Some(source) = self.scenario else { return Ok(None) };
-        Ok(Demand::of(&source.load()?.variants[0]))
+        let own = source.load()?;
+        Ok(Some(match self.changed_text {
+            Some(text) => (faultline_scenario::parse(&own.name, &own.file, text)?, text.to_owned()),
+            None => (own, source.text().unwrap_or_default()),
+        }))
     }
 }
 
@@ -113,6 +123,9 @@ pub(crate) const SETTINGS: [Setting; 6] = [
 ];
 const ALL: Setting =
     Setting { name: "acks-all", acks: "all", min_isr: 1, flushes: false, keeps_elr: true };
+
+/// The name of the settings that a user's file has itself.
+pub(crate) const AS_WRITTEN: &str = "as-written";
 
 // Indexes of `SETTINGS`.
 pub(crate) const ACKS_1: usize = 1;
@@ -159,8 +172,7 @@ mod tests {
             text,
         }));
         let source = Source::Shipped(file);
-        let cluster =
-            Cluster { kafka: None, properties: None, producer: None, scenario: Some(&source) };
+        let cluster = Cluster { scenario: Some(&source), ..Cluster::default() };
 
         let (base, _) = cluster.read().unwrap();
         assert_eq!(

@@ -83,7 +83,9 @@ const CHECKED: &str = "the plan has tried each setting";
 
 /// The user's cluster, ready to be run.
 pub struct Plan {
-    /// The cluster with its load.
+    /// The cluster and its clients, as the user has described them.
+    written: Scenario,
+    /// The same with a load of equal length for all settings.
     full: Scenario,
     /// The same for the cells. It is a small copy if the load is large.
     base: Scenario,
@@ -171,6 +173,14 @@ impl Run {
     }
 }
 
+impl Results {
+    /// Whether a user's file loses more records than it allows, with its own settings.
+    pub fn loses_as_written(&self) -> bool {
+        let mut own = self.choices.iter().filter_map(|choice| choice.as_written.as_ref());
+        own.any(|(trial, _)| trial.breach.as_ref().is_some_and(|breach| breach.is_loss))
+    }
+}
+
 impl Cell {
     pub fn name(&self) -> String {
         format!("{}-{}", self.incident, self.setting)
@@ -215,6 +225,7 @@ impl Plan {
             return Err(PlanError::SessionTooLong);
         }
 
+        let written = base.clone();
         write_for(&mut base.variants[0], LOAD_S * stretch);
         for workload in &mut base.variants[0].workloads {
             let Role::Producer { load, config, .. } = &mut workload.role else { continue };
@@ -230,9 +241,8 @@ impl Plan {
 
         let (producer, _) = measured(&base.variants[0]).ok_or(PlanError::Unfit)?;
         let producer = producer.clone();
-        let workloads = &mut base.variants[0].workloads;
-        if !workloads.iter().any(Workload::is_past) {
-            workloads.push(in_the_past(producer));
+        if cluster.scenario.is_none() {
+            base.variants[0].workloads.push(in_the_past(producer));
         }
 
         let demand = cluster.demand().map_err(PlanError::Files)?;
@@ -244,7 +254,8 @@ impl Plan {
             base.variants = small.variants;
             base.notes.push(format!("the cells run on a copy with {rate:.0} records a second"));
         }
-        let plan = Plan { full, base, has_own_load: cluster.scenario.is_some(), kafka, demand };
+        let has_own_load = cluster.scenario.is_some();
+        let plan = Plan { written, full, base, has_own_load, kafka, demand };
 
         // Each setting and each situation must give a valid scenario, which later steps rely on.
         for setting in 0..=FLUSH.max(plan.settings().saturating_sub(1)) {

@@ -22,12 +22,18 @@ impl Durability<'_> {
         self.results.choices.first().map_or(&[], |choice| &choice.tables)
     }
 
+    /// The columns: the file's own settings if it has any, and then [`Durability::own_tables`].
+    pub(crate) fn shown_tables(&self) -> Vec<&Incidents> {
+        let as_written = self.results.choices.first().and_then(|choice| choice.as_written.as_ref());
+        as_written.map(|(_, table)| table).into_iter().chain(self.own_tables()).collect()
+    }
+
     /// Each incident that `[tolerate]` admits, with its row under each setting. A setting has none
     /// if it lacks the subject, as acks=0 lacks responses.
     pub(crate) fn own_rows(&self) -> Vec<(&Row, Vec<Option<&Row>>)> {
-        let tables = self.own_tables();
+        let tables = self.shown_tables();
         let mut rows = Vec::new();
-        for row in &tables[MIN_ISR_2].incidents {
+        for row in &self.own_tables()[MIN_ISR_2].incidents {
             if row.result != IncidentResult::Excluded {
                 let same = tables.iter().map(|table| table.row(row));
                 rows.push((row, same.collect()));
@@ -58,28 +64,36 @@ impl Durability<'_> {
         let rows = self.own_rows();
         let titles = rows.iter().map(|(row, _)| row.title.say(look.language)).collect_vec();
 
+        let marks = |(_, all): (_, Vec<_>)| all.into_iter().map(mark).collect_vec();
+        let marks = rows.into_iter().map(marks).collect_vec();
+
         let first_width = titles.iter().map(|title| title.width()).max().unwrap_or(0);
+        let width = |column: usize| {
+            marks.iter().chain([&columns]).map(|cells| cells[column].width()).max().unwrap_or(0)
+        };
         let padding = |text: &str, width: usize| " ".repeat(width.saturating_sub(text.width()));
         let line = |first: &str, cells: &[String]| {
             let mut line = first.to_owned() + &padding(first, first_width);
-            for (cell, column) in cells.iter().zip(&columns) {
-                line += &(padding(cell, column.width().max(4) + 2) + cell);
+            for (column, cell) in cells.iter().enumerate() {
+                line += &(padding(cell, width(column) + 1) + cell);
             }
             line
         };
 
         let mut text = look.bold(&line(&words.plain("own-incident"), &columns)) + "\n";
-        for (title, (_, all)) in titles.iter().zip(rows) {
-            let marks = all.into_iter().map(|row| mark(row, words)).collect_vec();
-            text += &(line(title, &marks) + "\n");
+        for (title, cells) in titles.iter().zip(&marks) {
+            text += &(line(title, cells) + "\n");
         }
-        let notes = [words.plain("own-columns")].into_iter().chain(self.own_notes(words));
+        let notes = ["own-columns", "own-signs"]
+            .map(|it| words.plain(it))
+            .into_iter()
+            .chain(self.own_notes(words));
         wrap(&mut text, &look.language.paragraph(notes), "", look);
         text
     }
 
     fn own_columns(&self, words: Words) -> Vec<String> {
-        self.own_tables().iter().map(|table| words.listed("own-column", &table.setting)).collect()
+        self.shown_tables().iter().map(|table| words.listed("own-column", &table.setting)).collect()
     }
 
     pub(crate) fn own_notes(&self, words: Words) -> Vec<String> {
@@ -95,6 +109,10 @@ impl Durability<'_> {
         if let Some(rate) = table.rate_of_copy {
             let fields = json!({ "small": number(rate.round() as u64), "rate": self.own_rate() });
             notes.push(words.say("on-copy", fields));
+        }
+        if let Some(demand) = self.plan.demand.as_ref().filter(|it| !it.others.is_empty()) {
+            let fields = json!({ "names": demand.others, "file": self.plan.written.file });
+            notes.push(words.say("left-to-fuzz", fields));
         }
         notes
     }
@@ -127,11 +145,11 @@ impl Durability<'_> {
         sentences
     }
 
-    /// Writes a scenario for each incident that fails under a setting, with the file's own load.
-    /// Returns their failure modes, unless that load is so large that the incidents ran on a copy.
+    /// Writes a scenario for each incident that fails under a setting. Returns the failure modes of
+    /// those that have run.
     pub(crate) fn write_own_failures(&self, folder: &OutputFolder) -> io::Result<Modes> {
         let mut modes = Modes::new();
-        for table in self.own_tables() {
+        for table in self.shown_tables() {
             for row in &table.incidents {
                 let Some(case) = row.cases.iter().min_by_key(|case| !case.loses_records()) else {
                     continue;
@@ -139,7 +157,7 @@ impl Durability<'_> {
                 let name = cell_name(row, &table.setting);
                 folder.write(format!("cells/{name}.toml"), render(&case.scenario, &[]))?;
 
-                if table.rate_of_copy.is_none() {
+                if case.is_confirmed {
                     let mode = mode_of(&case.scenario, case.scenario.seed, case.loses_records());
                     modes.extend(mode.map(|mode| (name, mode)));
                 }
@@ -157,14 +175,14 @@ pub(crate) fn own_cell(row: Option<&Row>, words: Words) -> GridCell {
     GridCell {
         shade: match row {
             Some(row) if row.loses_records() => Shade::Grave,
-            Some(row) if row.breaks_expectation() => Shade::Slight,
+            Some(row) if row.lost + row.duplicated > 0 => Shade::Slight,
             Some(row) if row.result == IncidentResult::Passed => Shade::Safe,
             Some(_) | None => Shade::Doubtful,
         },
-        text: mark(row, words),
-        detail: row.filter(|row| !row.loses_records()).and_then(|row| {
-            Some(row.expectations.iter().find(|cell| cell.has_failed())?.metric.clone())
-        }),
+        text: row.map_or_else(|| mark(None), |row| amount(row, words)),
+        detail: row
+            .filter(|row| row.lost > 0 && row.duplicated > 0)
+            .map(|row| words.say("own-duplicated", json!({ "count": number(row.duplicated) }))),
     }
 }
 
@@ -175,14 +193,24 @@ impl Incidents {
     }
 }
 
-fn mark(row: Option<&Row>, words: Words) -> String {
-    let Some(row) = row else { return "–".to_owned() };
-    match row.result {
-        IncidentResult::Failed if row.loses_records() => words.plain("own-lost"),
-        IncidentResult::Failed if row.breaks_expectation() => "✗".to_owned(),
-        IncidentResult::Passed => "✓".to_owned(),
-        IncidentResult::Failed | IncidentResult::NotReached | IncidentResult::Excluded => {
-            "?".to_owned()
-        }
+/// The cell of the picture, which has room for words.
+fn amount(row: &Row, words: Words) -> String {
+    match (row.lost, row.duplicated) {
+        (0, 0) => mark(Some(row)),
+        (0, count) => words.say("own-duplicated", json!({ "count": number(count) })),
+        (count, _) => words.say("own-lost", json!({ "count": number(count) })),
+    }
+}
+
+/// The cell of the terminal: `−12` for lost records, or else `+3` for duplicated ones.
+fn mark(row: Option<&Row>) -> String {
+    let Some(row) = row else { return "n/a".to_owned() };
+    let short =
+        |count: u64| if count < 10_000 { count.to_string() } else { format!("{}k", count / 1_000) };
+    match (row.lost, row.duplicated) {
+        (0, 0) if row.result == IncidentResult::Passed => "✓".to_owned(),
+        (0, 0) => "?".to_owned(),
+        (0, duplicated) => format!("+{}", short(duplicated)),
+        (lost, _) => format!("−{}", short(lost)),
     }
 }

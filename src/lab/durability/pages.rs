@@ -14,7 +14,7 @@ use minijinja::{Environment, context};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::cluster::{ACKS_1, FLUSH, MIN_ISR_2, SETTINGS};
+use super::cluster::{ACKS_1, AS_WRITTEN, FLUSH, MIN_ISR_2, SETTINGS};
 use super::columns::INCIDENTS;
 use super::load::micros;
 use super::on_kafka::Played;
@@ -239,14 +239,18 @@ impl Durability<'_> {
         let mut rows = Vec::new();
         for (first, all) in self.own_rows() {
             let mut entries = Vec::new();
-            for (row, table) in all.into_iter().zip(tables) {
+            for (row, table) in all.into_iter().zip(self.shown_tables()) {
                 let cause = row.and_then(|row| own_cause(row, &table.setting, words));
                 let opens = cause.map(|cause| Cause { mode: mode(&cause.id), ..cause });
                 entries.push(Entry { look: own_cell(row, words), opens });
             }
             rows.push((plain(first.title.say(words.language)), entries));
         }
-        let columns = (0..tables.len()).map(|setting| self.heading(setting, words)).collect();
+        let mut columns =
+            (0..tables.len()).map(|setting| self.heading(setting, words)).collect_vec();
+        if self.shown_tables().len() > tables.len() {
+            columns.insert(0, plain(words.listed("own-column", AS_WRITTEN)));
+        }
         Matrix { columns, rows, notes: self.own_notes(words) }
     }
 

@@ -8,7 +8,6 @@ use faultline_report::{Language, count};
 use itertools::Itertools as _;
 
 use super::advice::breach_file;
-use super::cluster::SETTINGS;
 use super::report::Words;
 use super::{Cell, Choice, Incidents, Plan, Trial};
 
@@ -83,6 +82,5 @@ impl Plan {
 }
 
 fn settings_of(name: &str) -> String {
-    let index = SETTINGS.iter().position(|setting| setting.name == name);
-    WORDS.settings(index.expect("results name the settings of their plan"))
+    WORDS.listed("settings", name)
 }

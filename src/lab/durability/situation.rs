@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use faultline_fuzz::load::holds_for_any_length;
+use faultline_fuzz::conditions::{forbids_harm, holds_for_any_length};
 use faultline_report::Metric;
 use faultline_scenario::{
     Comparison, Expectation, FaultKind, Rate, Role, Scenario, Tolerance, Variant,
@@ -50,38 +50,42 @@ impl Situation {
 /// What the user's file must survive.
 pub(crate) struct Demand {
     pub tolerance: Tolerance,
-    /// The upper limits of `[expect]`, and a lower one on throughput. There is always one on lost
+    /// The upper limits of `[expect]` on lost and duplicated records. There is always one on lost
     /// records.
     pub limits: Vec<Expectation>,
-    /// The metrics of its other expectations.
-    pub unchecked: Vec<String>,
+    /// The metrics of its other expectations, which are left to `faultline fuzz`.
+    pub others: Vec<String>,
+    /// The file has one variant, and so a setting of its own.
+    pub has_setting: bool,
 }
 
 impl Demand {
     /// Returns `None` without `[tolerate]`.
-    pub fn of(variant: &Variant) -> Option<Demand> {
+    pub fn of(file: &Scenario) -> Option<Demand> {
+        let variant = &file.variants[0];
         let tolerance = variant.tolerance.clone()?;
 
-        // The report sends its own number of records, so `acked = 300` would always fail.
         let mut limits = Vec::new();
-        let mut unchecked = Vec::new();
+        let mut others = Vec::new();
         for expectation in &variant.expect {
-            if holds_for_any_length(expectation) {
+            let is_of_records =
+                is_about_loss(expectation) || expectation.metric == Metric::Duplicated.name();
+            if is_of_records && holds_for_any_length(expectation) {
                 limits.push(expectation.clone());
-            } else {
-                unchecked.push(expectation.metric.clone());
+            } else if !others.contains(&expectation.metric) {
+                others.push(expectation.metric.clone());
             }
         }
 
         if !limits.iter().any(is_about_loss) {
             limits.push(no_loss());
         }
-        Some(Demand { tolerance, limits, unchecked })
+        Some(Demand { tolerance, limits, others, has_setting: file.variants.len() == 1 })
     }
 
     /// Whether a fault can exceed a limit just by lasting longer.
     pub(crate) fn depends_on_length(&self) -> bool {
-        !self.limits.iter().all(forbids_loss)
+        !self.limits.iter().all(forbids_harm)
     }
 
     pub(crate) fn allows_loss(&self) -> bool {
@@ -137,20 +141,22 @@ impl Plan {
             Situation::OneZone => "Only known defects lose records while one zone fails at a time.",
             Situation::OneZoneWithoutElr => {
                 variant.cluster.config.eligible_leader_replicas_version = 0;
-                tolerance.kinds.remove(&FaultKind::LostDisk);
+                let mut kinds = FaultKind::defaults();
+                kinds.retain(|kind| ![FaultKind::LostDisk, FaultKind::MemberCrash].contains(kind));
+                tolerance = tolerance.with_kinds(kinds);
                 "Without ELR, only known defects lose records if one zone fails with intact disks."
             }
             Situation::AllPower => {
                 tolerance.racks = Some(ZONES.len() as u32);
-                tolerance.kinds =
-                    BTreeSet::from([FaultKind::Slow, FaultKind::Crash, FaultKind::PowerLoss]);
+                let kinds = [FaultKind::Slow, FaultKind::Crash, FaultKind::PowerLoss];
+                tolerance = tolerance.with_kinds(BTreeSet::from(kinds));
                 "Only known defects lose records when all zones lose power together."
             }
             Situation::Yours => {
                 let demand = self.demand.as_ref().expect("only such a file has this situation");
                 tolerance = demand.tolerance.clone();
                 variant.expect = demand.limits.clone();
-                "Your cluster meets its expectations within [tolerate]."
+                "Your cluster keeps its records within [tolerate]."
             }
         };
         variant.tolerance = Some(tolerance);
@@ -159,6 +165,17 @@ impl Plan {
         let until_alone = variant.cluster.config.replica_lag_time_max * 2;
         let duration = Duration::from_secs(DURATION_S * stretch(variant)).max(until_alone);
         Scenario { title: claim.to_owned(), duration: Some(duration), ..scenario }
+    }
+
+    /// The user's scenario with its own settings, and only its limits on records. `None` if the
+    /// file has no `[tolerate]`, or leaves its settings to a matrix.
+    pub(crate) fn as_written(&self) -> Option<Scenario> {
+        let demand = self.demand.as_ref().filter(|demand| demand.has_setting)?;
+        let mut scenario = self.written.clone();
+        scenario.title = "Your cluster keeps its records within [tolerate].".to_owned();
+        scenario.variants[0].tolerance = Some(demand.tolerance.clone());
+        scenario.variants[0].expect.clone_from(&demand.limits);
+        Some(scenario)
     }
 
     /// The user's brokers and three controllers in three zones, with one partition.
@@ -207,15 +224,5 @@ fn is_about_loss(expectation: &Expectation) -> bool {
 }
 
 fn forbids_loss(expectation: &Expectation) -> bool {
-    is_about_loss(expectation) && most_allowed(expectation) == Some(0)
-}
-
-/// `None` if the expectation is no upper limit.
-fn most_allowed(expectation: &Expectation) -> Option<u64> {
-    match expectation.compare {
-        Comparison::Eq if expectation.value == 0 => Some(0),
-        Comparison::Le => Some(expectation.value),
-        Comparison::Lt => expectation.value.checked_sub(1),
-        Comparison::Eq | Comparison::Ne | Comparison::Gt | Comparison::Ge => None,
-    }
+    is_about_loss(expectation) && forbids_harm(expectation)
 }

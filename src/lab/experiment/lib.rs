@@ -40,7 +40,7 @@ pub use lab::{Budget, Original, Resources, Sweep, Workers};
 use lab::{Lab, Spent};
 pub use programs::{confirm, has_failed_program, investigate_programs};
 use remedies::{Changes, Subject};
-pub use seeds::try_further_seeds;
+pub use seeds::{try_further_seeds, try_slow_links};
 use survey::Survey;
 
 /// Whether a run has damage that [`investigate`] would look into.

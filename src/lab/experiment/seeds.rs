@@ -1,13 +1,17 @@
 //! A run whose faults harmed no record may only have been lucky. This repeats it on the next seeds.
 
-use faultline_scenario::Scenario;
-use faultline_verdict::{FurtherSeeds, JudgedRun};
+use faultline_scenario::hardware::format_latency;
+use faultline_scenario::{Reduction, Scenario};
+use faultline_verdict::{FurtherSeeds, Harm, JudgedRun, SlowLinks};
 
 use crate::lab::{Budget, Difference, Lab, Resources};
 use crate::with_only;
 
 /// Harm that one seed in a hundred has shows among this many in seven of eight cases.
 const SEEDS_MAX: usize = 200;
+
+/// Slow links make a race common, so a few seeds show it.
+const SLOW_SEEDS_MAX: usize = 20;
 
 impl Budget {
     /// The budget for the further seeds of each of a scenario's `variants`. Most runs have nothing
@@ -27,16 +31,57 @@ pub fn try_further_seeds(
 ) -> Option<FurtherSeeds> {
     let scenario = with_only(scenario, variant);
     let mut lab = Lab::open(&scenario, report.seed, None, resources);
-    let plan = lab.plan(Difference::WithModes);
-    let seeds: Vec<u64> = (1..SEEDS_MAX).map(|nth| lab.seed(nth)).collect();
 
     let mut found = FurtherSeeds::default();
     found.add(report);
+    add_seeds(&mut lab, 1..SEEDS_MAX, &mut found);
+    if found.seeds > 1 || !found.unfinished.is_empty() { Some(found) } else { None }
+}
+
+/// Runs the variant of `report` on slow links, where only harm to records counts. A run that is too
+/// large for the budget gets its thin copy. Returns `None` if no seed has shown anything.
+pub fn try_slow_links(
+    scenario: &Scenario,
+    variant: usize,
+    report: &JudgedRun,
+    resources: Resources,
+) -> Option<SlowLinks> {
+    let mut scenario = with_only(scenario, variant);
+    let only = &mut scenario.variants[0];
+    let latency = only.slow_latency();
+    if only.cluster.link.latency == latency {
+        return None;
+    }
+    only.cluster.link.latency = latency;
+
+    let is_on_copy = !resources.budget.is_enough_for(report);
+    if is_on_copy {
+        scenario = Reduction::all_of(only).first()?.apply(&scenario);
+    }
+
+    let budget = resources.budget.part(1, 2);
+    let mut lab = Lab::open(&scenario, report.seed, None, Resources { budget, ..resources });
+    let mut found = FurtherSeeds::default();
+    add_seeds(&mut lab, 0..SLOW_SEEDS_MAX, &mut found);
+
+    let FurtherSeeds { seeds, mut harms, .. } = found;
+    harms.retain(|it| {
+        matches!(it.harm, Harm::Rule(..))
+            || it.harm.metric().is_some_and(|it| it.is_harm_to_records())
+    });
+    if seeds == 0 {
+        return None;
+    }
+    Some(SlowLinks { latency: format_latency(latency), is_on_copy, seeds, harms })
+}
+
+/// Counts the seeds with these numbers, until the budget is spent.
+fn add_seeds(lab: &mut Lab<'_>, numbers: std::ops::Range<usize>, found: &mut FurtherSeeds) {
+    let plan = lab.plan(Difference::WithModes);
+    let seeds: Vec<u64> = numbers.map(|nth| lab.seed(nth)).collect();
     for (nth, &seed) in seeds.iter().enumerate() {
         lab.prepare_seeds(&plan, seeds[nth..].iter().copied());
         let Ok(trial) = lab.trial(&plan, seed) else { break };
         found.add(&trial.report);
     }
-
-    if found.seeds > 1 || !found.unfinished.is_empty() { Some(found) } else { None }
 }

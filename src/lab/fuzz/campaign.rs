@@ -25,12 +25,13 @@ use faultline_trace::outcome::End;
 use faultline_verdict::JudgedRun;
 use serde::{Deserialize, Serialize};
 
+use super::conditions::{self, Changes, Setup, with_only_harm};
 use super::coverage::{Coverage, Points};
 use super::decisions::Decisions;
 use super::features::{Features, Pairs};
 use super::hunt::{self, Reached, Trial};
 use super::incidents::{Case, Played, Table};
-use super::load::{self, SmallCopy};
+use super::load::SmallCopy;
 use super::modes::Modes;
 use super::second_opinion::Explained;
 use super::shrink::{self, Shrunk};
@@ -78,9 +79,6 @@ pub struct UserScenario {
     /// Only the variants with these values run, such as `acks=1`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<String>,
-    /// The load is not extended, because a longer one fails without any fault.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_load: bool,
 }
 
 impl UserScenario {
@@ -91,15 +89,7 @@ impl UserScenario {
             text: text.to_owned(),
             set_options: String::new(),
             variant: Vec::new(),
-            keeps_load: false,
         }
-    }
-
-    /// Decides [`UserScenario::keeps_load`], with one run for each variant whose load is too short.
-    #[must_use]
-    pub fn with_checked_load(self) -> UserScenario {
-        let keeps_load = !self.variants().iter().all(load::bears_extension);
-        UserScenario { keeps_load, ..self }
     }
 
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
@@ -110,15 +100,28 @@ impl UserScenario {
         Ok(scenario)
     }
 
-    /// Each variant alone, with the load under which its schedules are drawn.
-    pub fn searched(&self) -> Vec<Scenario> {
-        if self.keeps_load {
-            return self.variants();
-        }
-        self.variants().into_iter().map(|own| load::extended(&own).unwrap_or(own)).collect()
+    /// The variant that a seed runs, alone.
+    pub fn variant_of(&self, seed: u64) -> Scenario {
+        let mut variants = self.variants();
+        variants.swap_remove((seed % variants.len() as u64) as usize)
     }
 
-    fn variants(&self) -> Vec<Scenario> {
+    /// The scenario of a seed. The variants take turns, and so do their conditions.
+    fn schedule(&self, profile: Profile, seed: u64) -> (Scenario, Changes) {
+        let variants = self.variants();
+        let count = variants.len() as u64;
+        let own = &variants[(seed % count) as usize];
+
+        let turns = conditions::turns(own);
+        let conditions = turns[(seed / count % turns.len() as u64) as usize];
+        let setup = Setup::new(own, conditions).expect("a valid scenario stays so on other links");
+        let drawn = generate::schedule(&setup.for_random_faults(), profile, seed);
+        let (scenario, changes) = setup.with_random_faults(drawn);
+        (reparsed(&scenario).expect("its faults are only longer"), changes)
+    }
+
+    /// Each variant alone.
+    pub fn variants(&self) -> Vec<Scenario> {
         let own = self.scenario().expect("checked before the campaign began");
         (0..own.variants.len()).filter_map(|variant| single(&own, variant)).collect()
     }
@@ -186,8 +189,7 @@ impl Campaign {
         own.variants.iter().all(|variant| variant.expect.is_empty())
     }
 
-    /// The empty table of incidents of each variant, which takes a run. A search for a defect has
-    /// none.
+    /// The empty table of incidents of each variant. A search for a defect has none.
     pub fn tables(&self) -> impl Iterator<Item = Table> {
         let own = self.own.iter().filter(|_| self.defects.is_empty());
         own.flat_map(|own| {
@@ -198,8 +200,9 @@ impl Campaign {
 
     /// Whether the schedules of some variant run on a small copy.
     pub fn has_copy(&self) -> bool {
-        let searched = self.own.iter().flat_map(UserScenario::searched);
-        searched.into_iter().any(|variant| SmallCopy::of(&variant.variants[0]).is_some())
+        let variants = self.own.iter().flat_map(UserScenario::variants);
+        let mut largest = variants.filter_map(|own| conditions::largest_random_load(&own));
+        largest.any(|scenario| SmallCopy::of(&scenario.variants[0]).is_some())
     }
 
     /// Says why the runs of a user's scenario cannot pass, even if none has failed.
@@ -212,7 +215,7 @@ impl Campaign {
     }
 
     /// Repeats each failure of a small copy at full size, unless its signature is `known` to occur
-    /// there. Those that do not recur leave [`Tally::found`].
+    /// there. Those that do not recur leave [`Tally::found`]. Harm to records counts on the copy.
     pub fn confirm(&self, tally: &mut Tally, known: &BTreeSet<Signature>) {
         for found in std::mem::take(&mut tally.found) {
             if known.contains(&found.failure.signature) {
@@ -229,11 +232,10 @@ impl Campaign {
     fn at_full_size(&self, found: &Found) -> Option<Found> {
         let mut seeds = found.seeds.clone();
         for &seed in found.seeds.iter().take(CONFIRMATIONS_MAX) {
-            let full = self.scenario(seed);
-            if self.copy_of(&full).is_none() {
+            if self.copy_of(&self.scenario(seed)).is_none() {
                 return Some(Found { failure: found.failure.clone(), seeds });
             }
-            if let Some(failure) = Played::run(&full).failure {
+            if let Some(failure) = Played::run(&self.deciding(seed), self.changes(seed)).failure {
                 return Some(Found { failure, seeds });
             }
             seeds.remove(&seed);
@@ -241,11 +243,26 @@ impl Campaign {
         None
     }
 
-    /// A run of a failure at full size, or `None` if it does not recur there.
+    /// The scenario that decides whether a seed fails: its small copy if that harms records, and
+    /// otherwise the one at full size.
+    pub fn deciding(&self, seed: u64) -> Scenario {
+        let full = self.scenario(seed);
+        let Some((_, small)) = self.copy_of(&full) else { return full };
+
+        let played = interrupt::catch(|| Played::run(&small, self.changes(seed)));
+        if played.is_some_and(|it| it.harm.is_some()) { with_only_harm(&small) } else { full }
+    }
+
+    /// What the search has changed in the user's scenario for a seed.
+    fn changes(&self, seed: u64) -> Changes {
+        self.own.as_ref().map_or_else(Changes::default, |own| own.schedule(self.profile, seed).1)
+    }
+
+    /// A run of a failure, or `None` if it was only on a copy, and does not recur at full size.
     pub fn case(&self, found: &Found) -> Option<Case> {
         found.seeds.iter().take(CONFIRMATIONS_MAX).find_map(|seed| {
             let scenario = self.saved_scenario(*seed);
-            Played::run(&scenario).case(&scenario, true)
+            Played::run(&scenario, self.changes(*seed)).case(&scenario)
         })
     }
 
@@ -273,7 +290,7 @@ impl Campaign {
     /// The scenario of a seed for a file, in which no fault waits for a budget. That takes a run,
     /// so after Ctrl-C the faults stay as they were drawn.
     pub fn saved_scenario(&self, seed: u64) -> Scenario {
-        let drawn = self.scenario(seed);
+        let drawn = self.deciding(seed);
         if drawn.variants[0].tolerance.is_none() {
             return drawn;
         }
@@ -284,9 +301,7 @@ impl Campaign {
 
     fn scenario_with(&self, defects: Defects, seed: u64) -> Scenario {
         let Some(own) = &self.own else { return scenario(self.profile, defects, seed) };
-        let variants = own.searched();
-        let variant = &variants[(seed % variants.len() as u64) as usize];
-        with_defects(generate::schedule(variant, self.profile, seed), defects)
+        with_defects(own.schedule(self.profile, seed).0, defects)
     }
 
     /// Judges a run. A known defect of Kafka fails it only by breaking an expectation of the user's
@@ -302,7 +317,10 @@ impl Campaign {
         }
 
         let variant = &scenario.variants[0];
-        let report = JudgedRun::with_metrics(scenario, 0, outcome);
+        let mut report = JudgedRun::with_metrics(scenario, 0, outcome);
+        if report.conclusion.expectations.iter().any(|expectation| !expectation.is_checked()) {
+            self.changes(seed).excuse_unfinished_groups(&mut report);
+        }
         let (failure, of_release) = match self.own {
             Some(_) => known::judge(scenario, &report, Class::Bug),
             None => (Failure::among(&report.checks.findings), Defects::NONE),
@@ -365,7 +383,7 @@ impl Campaign {
             None if self.shows_harm(found.seed()) => shrink::Keep::Harm,
             None => shrink::Keep::Nothing,
         };
-        let scenario = self.scenario(found.seed());
+        let scenario = self.deciding(found.seed());
         let failure = found.failure.clone();
         let Some((copy, small)) = self.copy_of(&scenario) else {
             return shrink::shrink_keeping(keep, &scenario, failure, &oracle, on_smaller);
@@ -374,7 +392,9 @@ impl Campaign {
         let shrunk = shrink::shrink_keeping(keep, &small, failure.clone(), &oracle, &|_| ());
         let mut full = Scenario { seed: shrunk.scenario.seed, ..scenario.clone() };
         full.variants[0].faults = copy.restore(&shrunk.scenario.variants[0].faults);
-        let confirmed = reparsed(&full).and_then(|it| Some((Played::run(&it).failure?, it)));
+        let changes = self.changes(found.seed());
+        let confirmed =
+            reparsed(&full).and_then(|it| Some((Played::run(&it, changes).failure?, it)));
 
         // Only the copy has shown that each fault is needed.
         let (failure, scenario) = confirmed.unwrap_or((failure, scenario));

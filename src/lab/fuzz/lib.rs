@@ -7,7 +7,8 @@
 //! `faultline-search-report` writes as a file. [`coverage`] counts what the runs reached.
 //! [`features`] chooses what a scenario combines, and [`decisions`] where its variations begin.
 //! [`second_opinion`] checks the metrics of every run. [`regression`] keeps old failures fixed.
-//! A user's scenario first meets the [`incidents`], under a [`load`] that fits them.
+//! A user's scenario first meets the [`incidents`]. Their [`lengths`] follow from its settings, and
+//! [`conditions`] fits its [`load`] and its links to them.
 //! [`tested`] sums up what a user's scenario was put through, and [`known`] names its defects.
 //!
 //! For example, `faultline fuzz` handles seed 7 like this:
@@ -22,6 +23,7 @@
 //! and that file and its seed determine the run.
 
 pub mod campaign;
+pub mod conditions;
 pub mod coverage;
 pub mod decisions;
 pub mod features;
@@ -29,6 +31,7 @@ pub mod generate;
 pub mod hunt;
 pub mod incidents;
 pub mod known;
+pub mod lengths;
 pub mod load;
 pub mod modes;
 pub mod regression;
@@ -110,8 +113,11 @@ impl Profile {
 /// Renders a scenario and parses it again, which validates it and types its configurations. `None`
 /// if it is invalid.
 pub fn reparsed(draft: &Scenario) -> Option<Scenario> {
-    faultline_scenario::parse(&draft.name, &draft.file, &faultline_scenario::render(draft, &[]))
-        .ok()
+    let text = faultline_scenario::render(draft, &[]);
+    let parsed = faultline_scenario::parse(&draft.name, &draft.file, &text).ok()?;
+
+    // The rendered text always has `records`.
+    Some(Scenario { gives_records: draft.gives_records, ..parsed })
 }
 
 /// Extracts one variant as a scenario without a matrix. Its configurations keep the values that the

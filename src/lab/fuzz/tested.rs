@@ -101,12 +101,15 @@ impl Tested {
 
     /// The tolerated kinds of which no fault took effect.
     pub fn untried_kinds(&self, tolerance: &Tolerance) -> Vec<FaultKind> {
-        tolerance
-            .kinds
-            .iter()
-            .copied()
-            .filter(|kind| !self.faults.contains_key(kind.name()))
-            .collect()
+        let is_tried = |kind: FaultKind| self.faults.contains_key(kind.name());
+        let mut untried = Vec::from_iter(tolerance.kinds.iter().copied());
+        untried.retain(|kind| !is_tried(*kind));
+
+        // The crash of a member is that of a client.
+        if is_tried(FaultKind::MemberCrash) {
+            untried.retain(|kind| *kind != FaultKind::ClientCrash);
+        }
+        untried
     }
 
     /// Says why these runs cannot pass, even if none has failed.
@@ -116,11 +119,12 @@ impl Tested {
         }
 
         if let Some(tolerance) = tolerance {
-            let names_kinds = tolerance.kinds != FaultKind::defaults();
-            if names_kinds && let Some(kind) = self.untried_kinds(tolerance).first() {
+            let untried = self.untried_kinds(tolerance);
+            if let Some(kind) = untried.iter().find(|kind| tolerance.named_kinds.contains(kind)) {
                 return Some(format!("no fault of the kind `{}` took effect", kind.name()));
             }
-            if !names_kinds && tolerance.racks == Some(0) && tolerance.machines == 0 {
+            let lets_no_server_fail = tolerance.racks == Some(0) && tolerance.machines == 0;
+            if lets_no_server_fail && tolerance.named_kinds.is_empty() {
                 return Some("the budget lets no server fail".to_owned());
             }
         }

@@ -168,10 +168,10 @@ pub struct RunJson<'a> {
     client_errors: &'a [ErrorCount],
     harms: &'a [Total],
     modes: &'a [Occurrence],
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    allowed_modes: &'a [Mode],
     #[serde(skip_serializing_if = "Option::is_none")]
     further_seeds: Option<&'a faultline_verdict::FurtherSeeds>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slow_links: Option<&'a faultline_verdict::SlowLinks>,
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -245,8 +245,8 @@ impl<'a> RunJson<'a> {
             client_errors: &metrics.client_errors,
             harms: &run.harms,
             modes: &run.modes,
-            allowed_modes: &run.allowed_modes,
             further_seeds: run.further_seeds.as_ref(),
+            slow_links: run.slow_links.as_ref(),
             warning: conclusion.warning.as_deref(),
             note: conclusion.note.as_deref(),
             produce_latency_ms: metrics.produce_latency_ms,

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use faultline_verdict::{ClosestSeed, HarmOnSeeds};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::answer::{found, limit_of};
 use crate::phrases::run_arguments;
@@ -17,6 +17,7 @@ pub(crate) fn further_seeds(all: &[JudgedRun], language: Language) -> Option<Str
     let mut sentences = Vec::from_iter(passes(all, language));
     sentences.extend(harms(all, language));
     sentences.extend(all.iter().filter_map(|run| unfinished(run, language)));
+    sentences.extend(slow_links(all, language));
     if sentences.is_empty() { None } else { Some(language.paragraph(sentences)) }
 }
 
@@ -79,39 +80,50 @@ fn harms(all: &[JudgedRun], language: Language) -> Vec<String> {
 }
 
 fn describe(run: &JudgedRun, tried: u64, found: &HarmOnSeeds, language: Language) -> String {
+    language
+        .say("harmful-seeds", fields_of(found, tried, command_with_seed(run, found.seed), language))
+}
+
+fn fields_of(found: &HarmOnSeeds, tried: u64, command: String, language: Language) -> Value {
     let mode = match found.mode {
         Some(mode) => language.mode_name(mode),
         None => language.say("no-mode", json!({})),
     };
-    let fields = json!({
+    json!({
         "seeds": found.seeds,
         "tried": tried,
         "harm": found.harm.stated(),
         "amount": found.amount,
         "mode": mode,
-        "command": command_with_seed(run, found.seed),
-    });
-    language.say("harmful-seeds", fields)
+        "command": command,
+    })
 }
 
-/// Names the modes that the settings of `run` allow, if no record was harmed in `all` runs of its
-/// scenario, or on their further seeds.
-pub(crate) fn allowed_modes(
-    run: &JudgedRun,
-    all: &[JudgedRun],
-    language: Language,
-) -> Option<String> {
-    let is_unharmed = |run: &JudgedRun| {
-        run.has_survived_faults
-            && !run.has_harm_in_question()
-            && run.further_seeds.as_ref().is_none_or(|further| further.harms.is_empty())
-    };
-    if run.allowed_modes.is_empty() || run.file.is_empty() || !all.iter().all(is_unharmed) {
-        return None;
-    }
+/// Names the worst harm to records on slow links, or says that `all` runs had none there.
+fn slow_links(all: &[JudgedRun], language: Language) -> Option<String> {
+    let tried = Vec::from_iter(all.iter().filter_map(|run| Some((run, run.slow_links.as_ref()?))));
+    let harmed = tried.iter().filter_map(|&(run, slow)| Some((run, slow, slow.harms.first()?)));
 
-    let modes = Vec::from_iter(run.allowed_modes.iter().map(|mode| language.mode_name(*mode)));
-    Some(language.say("allowed-modes", json!({ "modes": modes })))
+    let Some((run, slow, harm)) = harmed.min_by_key(|(.., harm)| harm.rank()) else {
+        if tried.len() < all.len() {
+            return None;
+        }
+        let (_, slow) = tried.iter().min_by_key(|(_, slow)| slow.seeds)?;
+        let fields =
+            json!({ "latency": slow.latency, "is_on_copy": slow.is_on_copy, "tried": slow.seeds });
+        return Some(language.say("harmless-slow-links", fields));
+    };
+
+    // No option of `run` makes a copy, but `fuzz` plays the same faults on one, and saves it.
+    let command = if slow.is_on_copy {
+        format!("faultline fuzz {}", run_arguments(run))
+    } else {
+        format!("{} --set latency={}", command_with_seed(run, harm.seed), slow.latency)
+    };
+    let mut fields = fields_of(harm, slow.seeds, command, language);
+    fields["latency"] = json!(slow.latency);
+    fields["is_on_copy"] = json!(slow.is_on_copy);
+    Some(language.say("harmful-slow-links", fields))
 }
 
 fn command_with_seed(run: &JudgedRun, seed: u64) -> String {

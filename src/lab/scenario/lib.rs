@@ -204,6 +204,7 @@ fn read(
         file: file.to_owned(),
         title: draft.title,
         duration: draft.duration,
+        gives_records: draft.gives_records,
         seed: draft.seed,
         matrix: axes,
         variants,

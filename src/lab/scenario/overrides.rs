@@ -169,10 +169,24 @@ fn set_tolerance(setting: &str, document: &mut DocumentMut) -> Result<(), String
         *axis = value(Array::from_iter([text]));
     }
 
+    let key = key.trim();
+    let table = document.entry("tolerate").or_insert_with(table);
     let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
-    let new = text.parse::<Value>().unwrap_or_else(|_| words.collect());
 
-    document.entry("tolerate").or_insert_with(table)[key.trim()] = value(new);
+    // `kinds=-pause` changes the file's own list.
+    if words.clone().all(|word| word.starts_with(['+', '-']))
+        && let Some(kinds) = table.get_mut(key).and_then(Item::as_array_mut)
+        && key == "kinds"
+    {
+        kinds.extend(words);
+        return Ok(());
+    }
+
+    table[key] = match text.parse::<Value>() {
+        Ok(new) => value(new),
+        Err(_) if key == "clients-away" => value(text),
+        Err(_) => value(Array::from_iter(words)),
+    };
     Ok(())
 }
 

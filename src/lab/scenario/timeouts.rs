@@ -3,12 +3,17 @@
 use std::time::Duration;
 
 use faultline_config::BrokerConfig;
+use faultline_world::sim::Latency;
 use itertools::Itertools as _;
 
-use crate::{OnSendError, Variant, Workload};
+use crate::{OnSendError, Variant};
 
 /// A timeout above this is treated as switched off.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// The latency of slow links. With it, 24 records a second had the races of 2,000 on usual links in
+/// nine of ten runs, because the requests in flight are the rate times the latency.
+const SLOW_LATENCY_MAX: Duration = Duration::from_millis(60);
 
 /// Whether a broker's session ends before its next heartbeat, so that it is fenced without a fault.
 pub fn is_session_too_short(config: &BrokerConfig) -> bool {
@@ -56,41 +61,56 @@ impl Timeouts {
     pub fn each_of(variant: &Variant) -> Vec<Duration> {
         timeouts(variant).into_iter().sorted().dedup().collect()
     }
+
+    /// The same with the names of their settings, also if they are very long, and in no order.
+    pub fn named(variant: &Variant) -> Vec<(&'static str, Duration)> {
+        let config = &variant.cluster.config;
+        let mut all = vec![
+            ("broker.session.timeout.ms", config.broker_session_timeout),
+            ("replica.lag.time.max.ms", config.replica_lag_time_max),
+            ("replica.socket.timeout.ms", config.replica_socket_timeout),
+        ];
+
+        for (_, load, producer) in variant.producers() {
+            // A send that times out is a loss only if the application ignores its result.
+            if load.on_error == OnSendError::Ignore {
+                all.push(("delivery.timeout.ms", producer.delivery_timeout));
+                all.push(("max.block.ms", producer.max_block));
+            }
+        }
+
+        for writer in &variant.workloads {
+            let request = writer.writer_config().map(|config| config.request_timeout);
+            all.extend(request.map(|timeout| ("request.timeout.ms", timeout)));
+            all.extend(writer.transaction_timeout().map(|it| ("transaction.timeout.ms", it)));
+        }
+
+        for (_, consumer, _) in variant.consumers().filter(|(.., member)| member.is_some()) {
+            all.extend([
+                ("session.timeout.ms", consumer.session_timeout),
+                ("group.consumer.session.timeout.ms", config.groups.consumer_session_timeout),
+                ("offsets.commit.timeout.ms", config.groups.offsets_commit_timeout),
+            ]);
+        }
+        all
+    }
 }
 
-/// The timeouts after which one machine stops waiting for another.
+impl Variant {
+    /// A latency that brings the races of a busy service to a thin load, and that stays below every
+    /// timeout. It is the variant's own if that is higher.
+    pub fn slow_latency(&self) -> Latency {
+        let allowed = Timeouts::of(self).short_for_quorum / 2;
+        let max_ms = allowed.min(SLOW_LATENCY_MAX).as_millis() as u64;
+        let [min, max] = [max_ms / 3, max_ms].map(Duration::from_millis);
+
+        let own = self.cluster.link.latency;
+        if own.slow() < max { Latency::Uniform { min, max } } else { own }
+    }
+}
+
+/// The timeouts that are not switched off.
 fn timeouts(variant: &Variant) -> Vec<Duration> {
-    let config = &variant.cluster.config;
-    let mut all = vec![
-        config.broker_session_timeout,
-        config.replica_lag_time_max,
-        config.replica_socket_timeout,
-    ];
-
-    for (_, load, producer) in variant.producers() {
-        // A send that times out is a loss only if the application ignores its result.
-        if load.on_error == OnSendError::Ignore {
-            all.extend([producer.delivery_timeout, producer.max_block]);
-        }
-        all.push(producer.request_timeout);
-        if !producer.transactional_id.is_empty() {
-            all.push(producer.transaction_timeout);
-        }
-    }
-
-    for output in variant.workloads.iter().filter_map(Workload::output) {
-        all.extend([output.config.request_timeout, output.config.transaction_timeout]);
-    }
-
-    for (_, consumer, _) in variant.consumers().filter(|(.., membership)| membership.is_some()) {
-        let groups = &config.groups;
-        all.extend([
-            consumer.session_timeout,
-            groups.consumer_session_timeout,
-            groups.offsets_commit_timeout,
-        ]);
-    }
-
-    all.retain(|timeout| *timeout <= TIMEOUT_MAX);
-    all
+    let all = Timeouts::named(variant).into_iter().map(|(_, timeout)| timeout);
+    all.filter(|timeout| *timeout <= TIMEOUT_MAX).collect()
 }

@@ -192,6 +192,14 @@ impl Metric {
         }
     }
 
+    /// Whether it counts records that are lost, repeated, passed over or out of order.
+    pub fn is_harm_to_records(self) -> bool {
+        use Metric::*;
+        let of_log = matches!(self, Lost | UnreadableRecords | Duplicated | Redundant | Reordered);
+        let of_groups = matches!(self, Skipped | Reprocessed | DeadLettered | Exhausted);
+        of_log || of_groups || matches!(self, BrokenWindows | WrongResults)
+    }
+
     /// Whether less of it is better. The others count work that was done.
     pub fn is_cost(self) -> bool {
         use Metric::*;

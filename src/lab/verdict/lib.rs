@@ -25,7 +25,6 @@ mod on_model;
 mod question;
 mod recording;
 mod results;
-mod risks;
 mod run;
 mod seeds;
 mod settings;
@@ -53,7 +52,7 @@ pub use question::{Question, ask_for_difference};
 pub use recording::{FaultReport, Recording};
 pub use results::ResultReport;
 pub use run::JudgedRun;
-pub use seeds::{ClosestSeed, FurtherSeeds, HarmOnSeeds};
+pub use seeds::{ClosestSeed, FurtherSeeds, HarmOnSeeds, SlowLinks};
 pub use settings::{Bug, ConsumerSettings, ProducerSettings, Settings, TopicSettings};
 
 /// The version of the JSON of all commands.

@@ -9,14 +9,13 @@ use faultline_account::{Account, Harm, Harmed, Metrics, Servers, Total};
 use faultline_explain::{Explanation, Run, WhatHappened, events_of_stories};
 use faultline_judge::RunOutcome;
 use faultline_scenario::{SavedScenario, Scenario};
-use faultline_statement::Mode;
 use indexmap::IndexMap;
 
 use crate::conclusion::Facts;
 use crate::{
     Application, Checks, Conclusion, Experiment, FaultReport, FurtherSeeds, Occurrence, Question,
     Recording, Remedy, Settings, Text, applications, assumed, harms, modes, question, recording,
-    risks,
+    seeds,
 };
 
 /// One run, judged. It is small, and outlives the run's outcome.
@@ -68,10 +67,10 @@ pub struct JudgedRun {
     pub whole_timeline: WhatHappened,
     /// It is a plain simulation with faults, and these have harmed no record.
     pub has_survived_faults: bool,
-    /// The modes of harm to records that its settings allow, if it has survived its faults.
-    pub allowed_modes: Vec<Mode>,
     /// The harm on further seeds, if an experiment has tried them.
     pub further_seeds: Option<FurtherSeeds>,
+    /// The same on slow links.
+    pub slow_links: Option<seeds::SlowLinks>,
 
     /// The experiments on the metric in question, if any were made.
     pub experiment: Option<Experiment>,
@@ -193,9 +192,7 @@ fn judge(
         }
     }
 
-    let has_survived_faults = risks::has_survived_faults(&facts, &conclusion, &harms);
-    let allowed_modes =
-        if has_survived_faults { risks::allowed_modes(variant) } else { Vec::new() };
+    let has_survived_faults = seeds::has_survived_faults(&facts, &conclusion, &harms);
 
     let mut judged = JudgedRun {
         scenario: scenario.name.clone(),
@@ -211,8 +208,8 @@ fn judge(
         seed: outcome.seed,
         settings: Settings::of(variant),
         has_survived_faults,
-        allowed_modes,
         further_seeds: None,
+        slow_links: None,
         faults: facts.faults,
         recording: Recording::of(outcome),
         metrics: facts.metrics,

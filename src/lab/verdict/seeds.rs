@@ -1,12 +1,13 @@
 //! What further seeds have shown, after a run whose faults harmed no record.
 
-use faultline_account::Harm;
+use faultline_account::{Harm, Servers, Total};
 use faultline_judge::Class;
 use faultline_statement::Mode;
 use serde::Serialize;
 
+use crate::conclusion::Facts;
 use crate::harms::rank;
-use crate::{ExpectationReport, JudgedRun, Verdict};
+use crate::{Conclusion, ExpectationReport, JudgedRun, Verdict};
 
 /// The result of one variant on consecutive seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -21,6 +22,18 @@ pub struct FurtherSeeds {
     pub failed: Vec<u64>,
     /// The limit to which some seed has come closest, or that it has exceeded most.
     pub closest: Option<ClosestSeed>,
+}
+
+/// The harm to records of one variant on slow links, which have more requests in flight.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct SlowLinks {
+    /// The value of the key `latency`, such as `20ms..60ms`.
+    pub latency: String,
+    /// The runs were made on a copy with fewer records.
+    pub is_on_copy: bool,
+    pub seeds: u64,
+    /// The worst comes first.
+    pub harms: Vec<HarmOnSeeds>,
 }
 
 /// The highest value that any seed has for a limit.
@@ -112,4 +125,23 @@ impl HarmOnSeeds {
         }
         rank(self.harm).saturating_add(1)
     }
+}
+
+/// See [`JudgedRun::has_survived_faults`].
+pub(crate) fn has_survived_faults(
+    facts: &Facts<'_>,
+    conclusion: &Conclusion,
+    harms: &[Total],
+) -> bool {
+    let is_plain_simulation = facts.account.servers == Servers::Model
+        && facts.account.variant.mirror.is_none()
+        && facts.applications.is_empty();
+
+    is_plain_simulation
+        && !facts.faults.is_empty()
+        && conclusion.is_complete
+        && facts.metrics.counts.deleted == 0
+        && facts.metrics.counts.written_unacknowledged == 0
+        && !facts.checks.has_rewound()
+        && harms.iter().all(|harm| harm.kind.is_time())
 }

@@ -64,7 +64,7 @@ pub const SHORT: &[Suite] = &[
         // The skipped tests have long suites of their own.
         steps: &["cargo test --profile $PROFILE --quiet --no-fail-fast --test lab --test cli -- \
              --ignored --skip experiments:: --skip explore:: --skip planted:: \
-             --skip weak::campaigns"],
+             --skip weak::campaigns --skip weakenings::"],
     },
     Suite {
         name: "tools",
@@ -115,7 +115,7 @@ const SIMULATOR: &[Suite] = &[
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --no-fail-fast --test \
              lab --test cli -- --include-ignored --skip experiments:: --skip explore:: --skip \
              explanations:: --skip harmless_faults:: --skip determinism:: --skip fixes:: --skip \
-             drawn_answers:: --skip weak::campaigns --skip laws::",
+             drawn_answers:: --skip weak::campaigns --skip weakenings:: --skip laws::",
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test tools \
              assess::generated::",
         ],
@@ -173,9 +173,10 @@ const SIMULATOR: &[Suite] = &[
 const ANSWERS: &[Suite] = &[
     Suite {
         name: "laws",
-        about: "the laws of a true verdict, on up to 2,000 generated services",
+        about: "the laws of a true verdict and of a search, on generated services",
         needs: &[],
-        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab laws::"],
+        steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test lab -- \
+             --include-ignored laws::"],
     },
     Suite {
         name: "explanations",
@@ -215,9 +216,12 @@ const FUZZER: &[Suite] = &[
     },
     Suite {
         name: "weak-setups",
-        about: "the fuzzer finds twenty weak settings, and passes their safe twins",
+        about: "the fuzzer finds written and generated weak setups, and passes their safe twins",
         needs: &[],
-        steps: &["cargo test --profile $PROFILE --quiet --test cli -- --ignored weak::campaigns"],
+        steps: &[
+            "cargo test --profile $PROFILE --quiet --test cli -- --ignored weak::campaigns",
+            "cargo test --profile $PROFILE --quiet --test lab -- --ignored weakenings::",
+        ],
     },
     Suite {
         name: "mutants",

@@ -43,7 +43,8 @@ pub struct Service {
     setup: String,
     pub duration: Duration,
     pub faults: Vec<ServiceFault>,
-    /// The lines of `[expect]`.
+    /// The lines of `[tolerate]` and of `[expect]`.
+    pub tolerate: String,
     pub expect: String,
 }
 
@@ -66,10 +67,19 @@ impl Service {
         for fault in &self.faults {
             text += &fault.text();
         }
+        if !self.tolerate.is_empty() {
+            text += &format!("[tolerate]\n{}\n", self.tolerate);
+        }
         if !self.expect.is_empty() {
             text += &format!("[expect]\n{}\n", self.expect);
         }
         text
+    }
+
+    /// Lets its producers send until `duration`, in place of a number of records.
+    pub fn remove_records(&mut self) {
+        let lines = self.setup.lines().filter(|line| !line.starts_with("records = "));
+        self.setup = lines.map(|line| format!("{line}\n")).collect();
     }
 
     /// # Panics
@@ -149,6 +159,7 @@ impl Planner {
             setup: setup + &workloads,
             duration: DURATION,
             faults: (0..faults).map(|_| self.fault()).collect(),
+            tolerate: String::new(),
             expect: String::new(),
         }
     }

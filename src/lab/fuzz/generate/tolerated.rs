@@ -6,6 +6,7 @@
 //! servers of the previous one have recovered. Within a wave, a second fault may hit the same
 //! machines, which costs no further budget.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_scenario::{
@@ -22,7 +23,8 @@ use proptest::sample::{select, subsequence};
 use super::aim::{Aim, aim};
 use super::faults::{self, Kind};
 use super::{Shape, at_time, clients, concatenated, request_of};
-use crate::load::{end_of_load, long_fault};
+use crate::lengths::Lengths;
+use crate::load::end_of_load;
 use crate::shrink::without;
 
 /// Faults of one kind that begin together.
@@ -58,7 +60,7 @@ pub(super) fn schedules(
     // Most schedules begin early enough for a long fault to end under load.
     let timeouts = Timeouts::of(variant);
     let end = end_of_load(own);
-    let early = end.saturating_sub(long_fault(variant)).max(end / 4);
+    let early = end.saturating_sub(Lengths::without_limits(variant).servers).max(end / 4);
     let drawn = (
         select(vec![allowed.clone(), Vec::new()]),
         prop_oneof![3 => time_up_to(early), 1 => time_up_to(end)],
@@ -89,6 +91,7 @@ pub(super) fn schedules(
         for fault in &mut faults {
             keep_min_isr(fault, &variant);
         }
+        crash_one_member_of_each_group(&mut faults, &variant);
         faults
     };
     drawn.prop_map(adapt).boxed()
@@ -103,6 +106,15 @@ fn wave(own: &Scenario, tolerance: &Tolerance, shape: &Shape) -> BoxedStrategy<W
     let outages = [Crash, PowerLoss, Isolate, LostDisk].repeat(2);
     let kinds = FaultKind::all().chain(outages).filter(|kind| tolerance.kinds.contains(kind));
 
+    let may_be_away = variant.workloads.iter().filter(|client| tolerance.lets_away(client));
+    let members = may_be_away.clone().filter(|client| client.membership().is_some());
+    let members = Vec::from_iter(members.map(|member| member.name.clone()));
+    let may_be_away = Vec::from_iter(may_be_away.map(|client| client.name.clone()));
+    let mut kinds = kinds.collect_vec();
+    if members.is_empty() && kinds.len() > 1 {
+        kinds.retain(|kind| *kind != MemberCrash);
+    }
+
     // Kafka reacts at a timeout, or up to half of it later, so lengths lie around each of them.
     let Timeouts { short, recovery, long, .. } = Timeouts::of(variant);
     let timeouts = [Timeouts::each_of(variant), vec![long]].concat();
@@ -113,30 +125,34 @@ fn wave(own: &Scenario, tolerance: &Tolerance, shape: &Shape) -> BoxedStrategy<W
         1 => time_up_to(short),
         1 => time_up_to(recovery),
         2 => around_timeout,
-        2 => Just(long_fault(variant)),
+        2 => Just(Lengths::without_limits(variant).servers),
     ];
 
     let second = (select(&[Crash, PowerLoss, LostDisk][..]), 10..100_u32, time_up_to(2 * recovery));
     let second = second.prop_map(|(kind, percent, length)| SecondFault { kind, percent, length });
     let tolerated = tolerance.kinds.clone();
     let drawn = (
-        select(kinds.collect_vec()),
+        select(kinds),
         whole_budget(&variant.cluster, tolerance),
         aim(shape, &clients),
-        select(clients),
+        select(clients.clone()),
         (length, prop::option::of(second)),
         prop::bool::weighted(0.25),
     );
     let has_one_controller = variant.cluster.controllers == 1;
-    let holdable = variant.workloads.iter().filter(|it| crate::load::may_be_held_up(it, variant));
-    let holdable = Vec::from_iter(holdable.map(|client| client.name.clone()));
+    let clients_away = tolerance.clients_away;
     type Drawn = (FaultKind, Vec<Target>, Aim, String, (Duration, Option<SecondFault>), bool);
     let wave = move |(kind, servers, aim, client, (length, second), hits_client): Drawn| {
+        // The drawn client stands for one of those that may be away.
+        let number = clients.iter().position(|name| *name == client).expect("it was drawn there");
+        let one_of = |names: &[String]| {
+            Vec::from_iter(names.iter().cycle().nth(number).cloned().map(Target::Client))
+        };
+
         let targets = match kind {
-            ClientCrash => vec![Target::Client(client)],
-            Pause | Isolate if hits_client && holdable.contains(&client) => {
-                vec![Target::Client(client)]
-            }
+            ClientCrash => one_of(&may_be_away),
+            MemberCrash => one_of(&members),
+            Pause | Isolate if hits_client && !may_be_away.is_empty() => one_of(&may_be_away),
             // No cluster survives the loss of its only copy of the metadata.
             Stop | LostDisk | DiskError | LyingDisk if has_one_controller => servers
                 .into_iter()
@@ -148,6 +164,11 @@ fn wave(own: &Scenario, tolerance: &Tolerance, shape: &Shape) -> BoxedStrategy<W
             }
             Crash | PowerLoss | Stop | Isolate | Pause | LostDisk | Overload | DiskError
             | LyingDisk | WrongClock => servers,
+        };
+
+        let length = match (targets.first(), clients_away) {
+            (Some(Target::Client(_)), Some(longest)) => length.min(longest),
+            _ => length,
         };
 
         // A second fault needs machines that still run. A lone controller has to keep its disk.
@@ -189,6 +210,23 @@ fn whole_budget(cluster: &Cluster, tolerance: &Tolerance) -> BoxedStrategy<Vec<T
     concatenated(racks, some_of(servers, tolerance.machines))
 }
 
+/// Aims all crashes within a group at the member of the first one, unless any client may crash.
+fn crash_one_member_of_each_group(faults: &mut [Fault], variant: &Variant) {
+    if variant.tolerance.as_ref().is_none_or(|it| it.kinds.contains(&FaultKind::ClientCrash)) {
+        return;
+    }
+
+    let mut first_members = BTreeMap::new();
+    for fault in faults {
+        if FaultKind::of(fault, variant) == Some(FaultKind::MemberCrash) {
+            let member = fault.held_clients(variant)[0];
+            let group = member.membership().map(|membership| &membership.group);
+            let first = first_members.entry(group).or_insert(member);
+            fault.target = Some(Target::Client(first.name.clone()));
+        }
+    }
+}
+
 /// Keeps a fault from lowering `min.insync.replicas` below the file's value, as `explore` does. A
 /// drawn 1 becomes the file's value, and a drawn 2 becomes one more than that.
 fn keep_min_isr(fault: &mut Fault, variant: &Variant) {
@@ -228,7 +266,7 @@ impl Wave {
     fn fault(&self, target: Target, start: (When, Duration), timeouts: Timeouts) -> Fault {
         let mut aim = Aim { brokers: target.clone(), ..self.aim.clone() };
         let kind = match self.kind {
-            FaultKind::Crash | FaultKind::ClientCrash => Kind::Crash,
+            FaultKind::Crash | FaultKind::MemberCrash | FaultKind::ClientCrash => Kind::Crash,
             FaultKind::PowerLoss => Kind::PowerLoss,
             FaultKind::Stop => Kind::ControlledShutdown,
             FaultKind::Isolate => Kind::Isolate,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use faultline_judge::RunOutcome;
 use faultline_protocol::{machine_of, topic_of};
 use faultline_scenario::{Comparison, Condition, Counter, Scenario, Target, Topic, Variant, When};
+use faultline_timeline::records::Record;
 
 use crate::load::end_of_load;
 
@@ -20,6 +21,9 @@ pub(super) type Start = (When, Duration);
 const EARLIEST: Duration = Duration::from_secs(6);
 pub(super) const LATEST: Duration = Duration::from_secs(30);
 
+/// At least so many records should follow the one at which an incident begins.
+const RECORDS_LEFT: usize = 10;
+
 #[derive(Clone, Debug)]
 pub(super) struct Focus {
     pub topic: String,
@@ -30,8 +34,21 @@ pub(super) struct Focus {
     pub replicas: Option<Vec<String>>,
     /// The number of the record in its partition. `None` if no producer writes there.
     record: Option<u64>,
+    /// Its offset, if a run has shown that.
+    offset: Option<i64>,
     /// The time at which that record is expected.
     pub at: Duration,
+    /// The first record from then on that each client sends or processes, if a run has shown it.
+    of_clients: BTreeMap<String, Chosen>,
+}
+
+/// A record with its number in its partition, and the time at which it is sent.
+#[derive(Clone, Debug)]
+struct Chosen {
+    partition: String,
+    number: u64,
+    offset: Option<i64>,
+    at: Duration,
 }
 
 impl Focus {
@@ -41,9 +58,7 @@ impl Focus {
         for topic in distinct_topics(variant) {
             let joined = joined_at(variant, topic);
             let mut focus = Focus::at_fixed_time(variant, topic, 0, joined);
-            if has_producer(variant, topic) {
-                focus.choose_record(calm, joined);
-            }
+            focus.choose_records(calm, joined);
 
             let states = calm.timeline.leaderships().iter();
             let mut states = states.filter(|it| it.partition.name.as_str() == focus.partition);
@@ -84,27 +99,29 @@ impl Focus {
             min_isr: topic.effective_config(&variant.cluster.config).min_insync_replicas as usize,
             replicas: None,
             record: None,
+            offset: None,
             at,
+            of_clients: BTreeMap::new(),
         }
     }
 
     /// Takes the first record after all clients have `joined`, and each producer has written to
     /// each of its partitions. Like a condition, it does not count the records of the past.
-    fn choose_record(&mut self, calm: &RunOutcome, joined: Duration) {
-        let mut sends = Vec::new();
+    fn choose_records(&mut self, calm: &RunOutcome, joined: Duration) {
+        let mut sends: Vec<(_, _, Record)> = Vec::new();
         for record in calm.timeline.records() {
             if let Some(sent) = record.sent
                 && sent.placed.at >= calm.started_at
                 && topic_of(record.partition.as_str()) == self.topic
             {
-                sends.push((sent.placed.at, sent.producer, record.partition));
+                sends.push((sent.placed.at, sent.producer, record));
             }
         }
         sends.sort_by_key(|(at, ..)| *at);
 
         let mut first_sends = BTreeMap::new();
-        for &(at, producer, partition) in &sends {
-            first_sends.entry((producer, partition)).or_insert(at);
+        for (at, producer, record) in &sends {
+            first_sends.entry((*producer, record.partition)).or_insert(*at);
         }
         let (Some(&first), Some(&last)) = (first_sends.values().min(), first_sends.values().max())
         else {
@@ -113,13 +130,39 @@ impl Focus {
         let from = (last + Duration::from_secs(1)).clamp(first + EARLIEST, first + LATEST);
         let from = from.max(calm.started_at + joined);
 
-        let index = sends.iter().position(|(at, ..)| *at >= from).unwrap_or(sends.len() - 1);
-        let (at, _, partition) = sends[index];
-        let earlier = sends[..index].iter().filter(|(.., other)| *other == partition);
+        // A load that ends early still has most of its records ahead.
+        let later = sends.iter().position(|(at, ..)| *at >= from);
+        let index = later.filter(|it| it + RECORDS_LEFT < sends.len()).unwrap_or(sends.len() / 3);
 
-        self.partition = partition.to_string();
-        self.record = Some(earlier.count() as u64 + 1);
-        self.at = at.since(calm.started_at);
+        let mut counts = BTreeMap::new();
+        for (place, (at, producer, record)) in sends.iter().enumerate() {
+            let count = counts.entry(record.partition).or_insert(0);
+            *count += 1;
+            if place < index {
+                continue;
+            }
+
+            let partition = record.partition.to_string();
+            let at = at.since(calm.started_at);
+            let chosen = Chosen { partition, number: *count, offset: record.offset, at };
+            if place == index {
+                *self = self.moved_to(&chosen);
+            }
+            let readers = calm.timeline.deliveries_of(record).map(|delivery| delivery.machine);
+            for client in readers.chain([*producer]) {
+                self.of_clients.entry(client.to_string()).or_insert_with(|| chosen.clone());
+            }
+        }
+    }
+
+    fn moved_to(&self, chosen: &Chosen) -> Focus {
+        let Chosen { partition, number, offset, at } = chosen.clone();
+        Focus { partition, record: Some(number), offset, at, ..self.clone() }
+    }
+
+    /// The focus on a record that this client sends or processes, if one is known.
+    pub fn of_client(&self, client: &str) -> Option<Focus> {
+        self.of_clients.get(client).map(|chosen| self.moved_to(chosen))
     }
 
     pub fn start(&self) -> Start {
@@ -128,15 +171,24 @@ impl Focus {
 
     /// The start after so many further records of the partition, and then a delay.
     pub fn start_after(&self, records: u64, delay: Duration) -> Start {
-        let Some(record) = self.record else { return (When::At(self.at + delay), Duration::ZERO) };
+        match self.record {
+            Some(record) => (self.when(Counter::Sent, record + records), delay),
+            None => (When::At(self.at + delay), Duration::ZERO),
+        }
+    }
 
-        let is_sent = Condition::Count {
-            what: Counter::Sent,
-            of: self.partition.clone(),
-            compare: Comparison::Ge,
-            value: record + records,
-        };
-        (When::Condition(is_sent), delay)
+    /// The start at which the record is committed, and its producer has yet to learn that.
+    pub fn start_at_commit(&self) -> Start {
+        let high_watermark = self.offset.map(|offset| offset as u64 + 1).or(self.record);
+        match high_watermark {
+            Some(records) => (self.when(Counter::Committed, records), Duration::ZERO),
+            None => self.start(),
+        }
+    }
+
+    fn when(&self, what: Counter, value: u64) -> When {
+        let of = self.partition.clone();
+        When::Condition(Condition::Count { what, of, compare: Comparison::Ge, value })
     }
 
     /// The leader, and then each follower.

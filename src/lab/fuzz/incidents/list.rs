@@ -1,6 +1,5 @@
 //! The incidents, and the faults that bring each of them about in one cluster.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::Acks;
@@ -16,9 +15,11 @@ use kafka_protocol::messages::ApiKey;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::danger::Danger;
 use super::focus::{Focus, Start};
+use crate::conditions::{Conditions, Setup};
 use crate::generate::request_of;
-use crate::load::{long_fault, may_be_held_up};
+use crate::lengths::Lengths;
 
 /// The kinds that take a server away, with the one that others notice last at the front.
 const SILENT: [FaultKind; 5] = {
@@ -35,8 +36,8 @@ const RACK_CHOICES_MAX: usize = 6;
 /// The time for which a restarted machine is away, and a lone leader takes writes.
 const MOMENT: Duration = Duration::from_secs(5);
 
-/// A record has reached its consumer this long after it has left the producer.
-const TRANSIT: Duration = Duration::from_millis(4);
+/// An incident that has missed its danger is tried at up to so many moments.
+const MOMENTS: u64 = 4;
 
 /// Something that happens to clusters. The order is that of the table, with the everyday ones
 /// first.
@@ -45,8 +46,12 @@ const TRANSIT: Duration = Duration::from_millis(4);
 #[derive(strum::EnumIter, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Incident {
+    /// The file as it is written, whatever `[tolerate]` says.
+    OwnFaults,
     NoFault,
     RollingRestart,
+    /// The links between a leader and the other brokers are slow, and it stays in the ISR.
+    SlowBroker,
     /// The leader has records that its followers lack.
     LeaderCrash,
     LostResponse,
@@ -57,6 +62,8 @@ pub enum Incident {
     Controller,
     ClientCrash,
     ClientFreeze,
+    /// A producer is cut off while it waits for an acknowledgement.
+    ClientCut,
     /// Some servers are cut off from all other servers, and clients still reach them.
     SplitNetwork,
     /// Some brokers are cut off from the other brokers until they are alone in the ISR, and fail.
@@ -94,13 +101,24 @@ pub(super) struct Schedule {
     pub needs_old_page_cache: bool,
 }
 
+/// One way to bring an incident about.
+#[derive(Clone, Debug)]
+pub(super) struct Aim {
+    /// They are played in turn, until one meets the danger. There is at least one.
+    pub moments: Vec<Schedule>,
+    pub danger: Option<Danger>,
+}
+
 /// Aims the incidents at one variant.
 pub(super) struct Planner<'a> {
     variant: &'a Variant,
     /// There is at least one.
     foci: &'a [Focus],
+    has_slow_links: bool,
     timeouts: Timeouts,
-    long: Duration,
+    lengths: Lengths,
+    /// The time in which nearly every message crosses a link.
+    trip: Duration,
 }
 
 /// One choice of the servers of a [`Unit`].
@@ -142,54 +160,76 @@ impl Title {
 }
 
 impl<'a> Planner<'a> {
-    pub fn new(variant: &'a Variant, foci: &'a [Focus]) -> Planner<'a> {
-        Planner { variant, foci, timeouts: Timeouts::of(variant), long: long_fault(variant) }
+    pub fn new(setup: &'a Setup, foci: &'a [Focus]) -> Planner<'a> {
+        let variant = &setup.base.variants[0];
+        Planner {
+            variant,
+            foci,
+            has_slow_links: setup.conditions == Conditions::SlowLinks,
+            timeouts: Timeouts::of(variant),
+            lengths: Lengths::of(variant),
+            trip: variant.cluster.link.latency.slow(),
+        }
     }
 
-    /// Returns `None` if the variant lacks the subject of the incident, and no schedule if
-    /// `[tolerate]` excludes it.
-    pub fn plan(&self, incident: Incident) -> Option<(Title, Vec<Schedule>)> {
+    /// Returns `None` if the variant lacks the subject of the incident, and no aim if `[tolerate]`
+    /// excludes it. The table itself has the runs without faults, and those with the file's own.
+    pub fn plan(&self, incident: Incident) -> Option<(Title, Vec<Aim>)> {
+        use Incident::*;
+
         let silent = self.first_tolerated(&SILENT);
         let worst = self.first_tolerated(&DESTRUCTIVE);
         let Timeouts { recovery, .. } = self.timeouts;
         let whole = self.unit(0);
         let part = self.unit(1);
 
-        let (unit, struck_by, mut schedules) = match incident {
-            Incident::NoFault => (whole, None, Vec::new()),
-            Incident::RollingRestart => (whole, None, vec![self.rolling_restart()]),
-            Incident::LeaderCrash => (whole, None, self.at_each_focus(Self::leader_crash)),
-            Incident::LostResponse => (whole, None, self.at_each_focus(Self::lost_response)),
-            Incident::Outage => (whole, Some(silent), self.outages(silent, self.long)),
-            Incident::LostDisks => {
-                (whole, Some(FaultKind::LostDisk), self.outages(FaultKind::LostDisk, recovery))
+        let (unit, struck_by, mut aims) = match incident {
+            OwnFaults | NoFault => (whole, None, Vec::new()),
+            RollingRestart => (whole, None, vec![self.rolling_restart()]),
+            SlowBroker => (whole, None, plain(self.slow_broker())),
+            LeaderCrash => {
+                (whole, None, self.foci.iter().map(|it| self.leader_crash(it)).collect())
             }
-            Incident::Coordinator => (whole, None, self.coordinator_failures(silent, worst)),
-            Incident::Controller => {
+            LostResponse => (whole, None, plain(self.lost_responses())),
+            Outage => (whole, Some(silent), plain(self.outages(silent, self.lengths.servers))),
+            LostDisks => {
+                let kind = FaultKind::LostDisk;
+                (whole, Some(kind), plain(self.outages(kind, recovery)))
+            }
+            Coordinator => (whole, None, plain(self.coordinator_failures(silent, worst))),
+            Controller => {
                 let leaders = Unit { racks: 0, brokers: usize::from(self.lets_two_fail()) };
-                (leaders, Some(silent), self.controller_failures(silent))
+                (leaders, Some(silent), plain(self.controller_failures(silent)))
             }
-            Incident::ClientCrash => (whole, None, self.client_crashes()),
-            Incident::ClientFreeze => (whole, None, self.client_freezes()),
-            Incident::SplitNetwork => (part, None, self.splits(part)),
-            Incident::CutThenFailure => (part, Some(worst), self.cuts_and_failures(part, worst)),
-            Incident::ShrunkenIsr => (whole, Some(worst), self.failures_of_shrunken_isrs(worst)),
-            Incident::AllReplicas => (whole, None, self.power_losses_of_all_replicas()),
+            ClientCrash => (whole, self.kind_of_client_crash(), self.client_crashes()),
+            ClientFreeze => (whole, None, self.client_freezes()),
+            ClientCut => (whole, None, plain(self.cuts_of_producers())),
+            SplitNetwork => (part, None, plain(self.splits(part))),
+            CutThenFailure => (part, Some(worst), plain(self.cuts_and_failures(part, worst))),
+            ShrunkenIsr => (whole, Some(worst), plain(self.failures_of_shrunken_isrs(worst))),
+            AllReplicas => (whole, None, plain(self.power_losses_of_all_replicas())),
         };
-        if schedules.is_empty() && incident != Incident::NoFault {
+        if aims.is_empty() && !matches!(incident, OwnFaults | NoFault) {
             return None;
         }
 
-        let needs_all_replicas = matches!(incident, Incident::ShrunkenIsr | Incident::AllReplicas);
-        if needs_all_replicas {
-            schedules.retain(|schedule| self.covers_replicas_hit_by(schedule));
+        if matches!(incident, ShrunkenIsr | AllReplicas) {
+            aims.retain(|aim| self.covers_replicas_hit_by(&aim.moments[0]));
         }
-        schedules.retain(|schedule| schedule.faults.iter().all(|fault| self.allows(fault)));
-        Some((Title { name: incident, unit, struck_by }, schedules))
+        // Slow links bring a lag of their own, whatever `kinds` says.
+        let is_lag = |fault: &Fault| {
+            incident != SlowBroker && FaultKind::of(fault, self.variant) == Some(FaultKind::Slow)
+        };
+        aims.retain(|aim| aim.moments[0].faults.iter().all(|it| is_lag(it) || self.allows(it)));
+        Some((Title { name: incident, unit, struck_by }, aims))
     }
 
     fn tolerates(&self, kind: FaultKind) -> bool {
-        self.variant.tolerance.as_ref().is_none_or(|tolerance| tolerance.kinds.contains(&kind))
+        self.variant.tolerance.as_ref().is_none_or(|tolerance| tolerance.has_kind(kind))
+    }
+
+    fn lets_away(&self, client: &Workload) -> bool {
+        self.variant.tolerance.as_ref().is_none_or(|tolerance| tolerance.lets_away(client))
     }
 
     /// If none of the `kinds` is tolerated, the first one names the excluded incident.
@@ -201,7 +241,10 @@ impl<'a> Planner<'a> {
         let Some(tolerance) = &self.variant.tolerance else { return true };
 
         let is_free = matches!(fault.target, Some(Target::Client(_) | Target::Group(_)))
-            || FaultKind::of(fault, self.variant) == Some(FaultKind::LostResponse);
+            || matches!(
+                FaultKind::of(fault, self.variant),
+                Some(FaultKind::LostResponse | FaultKind::Slow)
+            );
         let lets_server_fail = tolerance.racks != Some(0) || tolerance.machines > 0;
         tolerance.allows(fault, self.variant) && (is_free || lets_server_fail)
     }
@@ -298,54 +341,117 @@ impl<'a> Planner<'a> {
         self.foci.iter().max_by_key(|focus| focus.at).expect("there is one")
     }
 
-    fn focus_of(&self, client: &Workload) -> &'a Focus {
-        let own = self.foci.iter().find(|focus| client.has_topic(&focus.topic));
-        own.unwrap_or(self.last_focus())
+    /// The focus on a record that a client sends to this topic, or processes there.
+    fn focus_in(&self, topic: &str, client: &Workload) -> Option<Focus> {
+        let focus = self.foci.iter().find(|focus| focus.topic == topic)?;
+        Some(focus.of_client(&client.name).unwrap_or_else(|| focus.clone()))
     }
 
-    fn at_each_focus(&self, plan: fn(&Self, &Focus) -> Option<Schedule>) -> Vec<Schedule> {
-        self.foci.iter().filter_map(|focus| plan(self, focus)).collect()
+    fn focus_on_output(&self, member: &Workload) -> Option<Focus> {
+        self.focus_in(&member.output()?.topic, member)
     }
 
-    fn rolling_restart(&self) -> Schedule {
+    fn focus_of(&self, client: &Workload) -> Focus {
+        let own = client.topics().iter().find_map(|topic| self.focus_in(topic, client));
+        own.unwrap_or_else(|| self.last_focus().clone())
+    }
+
+    /// On slow links, the followers also lag, so that even a thin load has writes in flight.
+    fn rolling_restart(&self) -> Aim {
         let focus = self.last_focus();
-        let roll = ProcessAction::RollingRestart(Roll { down: MOMENT, interval: None });
-        let turn = MOMENT + self.timeouts.recovery / 2;
-
-        let fault = Fault::generated(focus.start(), roll, Some(Target::Brokers), None);
-        Schedule::new(vec![fault], focus.at + turn * self.variant.cluster.brokers)
-    }
-
-    /// A pending fetch still gets the first record at once, so the crash follows the third.
-    fn leader_crash(&self, focus: &Focus) -> Option<Schedule> {
         let Timeouts { short, recovery, .. } = self.timeouts;
-        let start = focus.start_after(2, self.variant.linger() + short / 10);
-        let mut faults = vec![failure(FaultKind::Crash, focus.leader(), start, recovery)];
+        let length = (MOMENT + recovery / 2) * self.variant.cluster.brokers;
+        let is_replicated = self.foci.iter().any(|focus| focus.replication_factor > 1);
 
-        if focus.replication_factor > 1 && self.tolerates(FaultKind::Slow) {
-            let links = Links { from: focus.followers(), to: focus.leader(), both_ways: false };
-            let lag = NetworkAction::Delay { links, by: short * 9 / 10, jitter: Duration::ZERO };
-            faults.insert(0, Fault::generated(focus.start(), lag, None, Some(recovery)));
+        let roll = |records| {
+            let roll = ProcessAction::RollingRestart(Roll { down: MOMENT, interval: None });
+            Fault::generated(
+                focus.start_after(records, Duration::ZERO),
+                roll,
+                Some(Target::Brokers),
+                None,
+            )
+        };
+        if !self.has_slow_links || !is_replicated {
+            return Schedule::new(vec![roll(0)], focus.at + length).into();
         }
-        Some(Schedule::new(faults, focus.at + recovery))
+
+        let links = Links { from: Target::Brokers, to: Target::Brokers, both_ways: false };
+        let lag = delay(links, short * 2 / 5, focus.start(), length);
+        let moment = |records| Schedule::new(vec![lag.clone(), roll(records)], focus.at + length);
+        Aim { moments: (0..MOMENTS).map(moment).collect(), danger: Some(Danger::WriteInFlight) }
     }
 
-    fn lost_response(&self, focus: &Focus) -> Option<Schedule> {
-        let mut producers = self.variant.workloads.iter().filter(|it| it.has_topic(&focus.topic));
-        let producer = producers.find(|workload| {
-            let config = workload.producer_config();
-            !workload.is_past() && config.is_some_and(|it| it.acks != Acks::Zero)
-        })?;
+    /// A round trip to it takes a third of what any timeout allows, which is 300 ms by default.
+    fn slow_broker(&self) -> Option<Schedule> {
+        if self.variant.cluster.brokers == 1 {
+            return None;
+        }
 
-        let messages = Messages {
-            request: request_of(ApiKey::Produce),
-            direction: Direction::Response,
-            from: None,
-            to: Some(Target::Client(producer.name.clone())),
-            count: Some(1),
+        let focus = self.last_focus();
+        let Timeouts { short, recovery, .. } = self.timeouts;
+        let links = Links { from: focus.leader(), to: Target::Brokers, both_ways: true };
+        let slow = delay(links, short * 3 / 20, focus.start(), 2 * recovery);
+        Some(Schedule::new(vec![slow], focus.at + 2 * recovery))
+    }
+
+    /// The fetches of the followers are late. A pending one still gets the first record at once, so
+    /// the crash follows the third, or a later one.
+    fn leader_crash(&self, focus: &Focus) -> Aim {
+        let Timeouts { short, recovery, .. } = self.timeouts;
+        let on_leader = self.variant.linger() + self.trip + short / 10;
+        let crash = |records| {
+            failure(
+                FaultKind::Crash,
+                focus.leader(),
+                focus.start_after(records, on_leader),
+                recovery,
+            )
         };
-        let drop = NetworkAction::DropMessage { messages };
-        Some(Schedule::new(vec![Fault::generated(focus.start(), drop, None, None)], focus.at))
+
+        let may_lag = self.has_slow_links || self.tolerates(FaultKind::Slow);
+        if focus.replication_factor == 1 || !may_lag {
+            return Schedule::new(vec![crash(2)], focus.at + recovery).into();
+        }
+
+        let links = Links { from: focus.followers(), to: focus.leader(), both_ways: false };
+        let moment = |records| {
+            let start = focus.start_after(records, Duration::ZERO);
+            let lag = delay(links.clone(), short * 9 / 10, start, recovery);
+            Schedule::new(vec![lag, crash(records + 2)], focus.at + 2 * recovery)
+        };
+
+        // A broker takes the next request of a connection only after its response. So with
+        // acks=all, each write meets the pending fetches that have just committed the previous one.
+        let topic = focus.topic.clone();
+        let mut writers = self.variant.workloads.iter().filter_map(Workload::writer);
+        let danger = if writers.any(|(name, config)| name == topic && config.acks != Acks::All) {
+            Danger::OnlyOnLeader(topic)
+        } else {
+            Danger::UncommittedWrite(topic)
+        };
+        Aim { moments: (0..MOMENTS).map(moment).collect(), danger: Some(danger) }
+    }
+
+    fn lost_responses(&self) -> Vec<Schedule> {
+        let mut schedules = Vec::new();
+        for (producer, focus) in self.distinct_producers() {
+            if producer.producer_config().is_some_and(|config| config.acks == Acks::Zero) {
+                continue;
+            }
+
+            let messages = Messages {
+                request: request_of(ApiKey::Produce),
+                direction: Direction::Response,
+                from: None,
+                to: Some(client(producer)),
+                count: Some(1),
+            };
+            let drop = NetworkAction::DropMessage { messages };
+            let fault = Fault::generated(focus.start(), drop, None, None);
+            schedules.push(Schedule::new(vec![fault], focus.at));
+        }
+        schedules
     }
 
     fn outages(&self, kind: FaultKind, length: Duration) -> Vec<Schedule> {
@@ -358,13 +464,23 @@ impl<'a> Planner<'a> {
 
     /// A silent coordinator makes its clients wait, and a destroyed one loses their state.
     fn coordinator_failures(&self, silent: FaultKind, worst: FaultKind) -> Vec<Schedule> {
-        let kinds = [(silent, self.long), (worst, self.timeouts.recovery)];
+        let kinds = [(silent, self.lengths.servers), (worst, self.timeouts.recovery)];
 
         let mut schedules = Vec::new();
-        for client in self.first_members().chain(self.first_transactional_producers()) {
+        let mut keys = Vec::new();
+        for client in &self.variant.workloads {
             let group = client.membership().map(|membership| membership.group.clone());
+            // One transactional id stands for those of all members of a group.
+            let is_first = group.as_ref().is_none_or(|it| keys.iter().all(|(key, _)| key != it));
+            if is_first {
+                keys.extend(
+                    group.into_iter().chain(client.transactional_id()).map(|it| (it, client)),
+                );
+            }
+        }
+
+        for (key, client) in keys {
             let focus = self.focus_of(client);
-            let Some(key) = group.or(client.transactional_id()) else { continue };
             for (kind, length) in kinds.into_iter().dedup_by(|one, other| one.0 == other.0) {
                 let fault = failure(kind, Target::Coordinator(key.clone()), focus.start(), length);
                 schedules.push(Schedule::new(vec![fault], focus.at + length));
@@ -380,83 +496,199 @@ impl<'a> Planner<'a> {
         if self.lets_two_fail() {
             targets.push(focus.leader());
         }
-        let faults = failures(kind, &targets, focus.start(), self.long, 1);
-        vec![Schedule::new(faults, focus.at + self.long)]
+        let faults = failures(kind, &targets, focus.start(), self.lengths.servers, 1);
+        vec![Schedule::new(faults, focus.at + self.lengths.servers)]
     }
 
     fn lets_two_fail(&self) -> bool {
         self.variant.tolerance.as_ref().is_some_and(|it| it.racks.unwrap_or(0) + it.machines >= 2)
     }
 
-    /// Members crash before their first commit, and at several points of their work. A pause before
-    /// the latter gives them a whole batch.
-    fn client_crashes(&self) -> Vec<Schedule> {
+    /// Names the kind for the title, if only members may crash.
+    fn kind_of_client_crash(&self) -> Option<FaultKind> {
+        let has_member = !self.busy_members().is_empty();
+        let is_of_members = has_member && !self.tolerates(FaultKind::ClientCrash);
+        if is_of_members { Some(FaultKind::MemberCrash) } else { None }
+    }
+
+    fn client_crashes(&self) -> Vec<Aim> {
+        let mut aims = Vec::new();
+        for member in self.busy_members() {
+            aims.extend(plain(self.absences(member)));
+            aims.extend(self.crashes_at_work(member));
+            if let Some(focus) = self.focus_on_output(member) {
+                aims.push(self.in_transaction(
+                    FaultKind::Crash,
+                    member,
+                    &focus,
+                    self.lengths.consumers,
+                ));
+            }
+        }
+
+        for (producer, focus) in self.distinct_producers() {
+            let length = self.lengths.producers;
+            if producer.transactional_id().is_some() {
+                aims.push(self.in_transaction(FaultKind::Crash, producer, &focus, length));
+            } else {
+                let start = focus.start_after(0, self.variant.linger() + 2 * self.trip);
+                let crash = failure(FaultKind::Crash, client(producer), start, length);
+                aims.push(Schedule::new(vec![crash], focus.at + length).into());
+            }
+        }
+        aims
+    }
+
+    /// A member is away for a long time, and from before its first commit. If any client may crash,
+    /// so is its whole group.
+    fn absences(&self, member: &Workload) -> Vec<Schedule> {
+        let focus = self.focus_of(member);
+        let Lengths { servers, consumers, .. } = self.lengths;
+        let group = &member.membership().expect("it is a member").group;
+
+        let mut targets = vec![client(member)];
+        if self.members_of(group).count() > 1 {
+            targets.push(Target::Group(group.clone()));
+        }
+
         let mut schedules = Vec::new();
-        for member in self.first_members() {
-            let Some(membership) = member.membership() else { continue };
-            let group = Target::Group(membership.group.clone());
-            let focus = self.focus_of(member);
+        for target in targets {
+            let crash = failure(FaultKind::Crash, target.clone(), focus.start(), consumers);
+            schedules.push(Schedule::new(vec![crash], focus.at + consumers));
 
             let at_once = (When::At(member.start + self.timeouts.short), Duration::ZERO);
-            let length = focus.at.saturating_sub(member.start) + MOMENT;
-            let crash = failure(FaultKind::Crash, group.clone(), at_once, length);
-            schedules.push(Schedule::new(vec![crash], focus.at + self.long));
-
-            for half_records in [1, 3, 7] {
-                let into_work = TRANSIT + membership.processing * half_records / 2;
-                let mut faults = Vec::new();
-                let mut start = focus.start_after(0, self.variant.linger() + into_work);
-                if self.tolerates(FaultKind::Pause) {
-                    let length = 3 * self.timeouts.short;
-                    faults.push(failure(FaultKind::Pause, group.clone(), focus.start(), length));
-                    start = after(1, true, into_work + membership.processing);
-                }
-                faults.push(failure(FaultKind::Crash, group.clone(), start, MOMENT));
-                schedules.push(Schedule::new(faults, focus.at + self.long));
-            }
+            let length = (focus.at.saturating_sub(member.start) + MOMENT).min(consumers);
+            let crash = failure(FaultKind::Crash, target, at_once, length);
+            schedules.push(Schedule::new(vec![crash], focus.at + servers));
         }
 
-        for producer in self.first_producers() {
-            let focus = self.focus_of(producer);
-            let start = focus.start_after(0, self.variant.linger() + TRANSIT);
-            let crash = failure(FaultKind::Crash, client(producer), start, self.long);
-            schedules.push(Schedule::new(vec![crash], focus.at + self.long));
+        // The waits after a restart count also for the only member of a group.
+        if !self.has_slow_links {
+            schedules.push(Schedule::new(vec![restart(member, focus.start())], focus.at + servers));
         }
         schedules
     }
 
-    /// A client freezes after either of two records, because one may be the last of a transaction.
-    fn client_freezes(&self) -> Vec<Schedule> {
-        let mut schedules = Vec::new();
-        let clients = self.first_members().chain(self.first_transactional_producers());
-        for frozen in clients.filter(|client| may_be_held_up(client, self.variant)) {
-            let focus = self.focus_of(frozen);
-            let moments = if frozen.transactional_id().is_some() { 0..2 } else { 0..1 };
-            for records in moments {
-                let start = focus.start_after(records, self.variant.linger() + TRANSIT);
-                let pause = failure(FaultKind::Pause, client(frozen), start, self.long);
-                schedules.push(Schedule::new(vec![pause], focus.at + self.long));
+    /// A member crashes at several points of its work. A pause before that gives it a whole batch.
+    fn crashes_at_work(&self, member: &Workload) -> Vec<Aim> {
+        let focus = self.focus_of(member);
+        let processing = member.membership().expect("it is a member").processing;
+        let pause = (3 * self.timeouts.short).min(self.lengths.consumers);
+
+        let moment = |half_records: u32, trips: u32| {
+            let into_work = self.trip * trips + processing * half_records / 2;
+            let faults = if self.tolerates(FaultKind::Pause) {
+                let pause = failure(FaultKind::Pause, client(member), focus.start(), pause);
+                vec![pause, restart(member, after(1, true, into_work + processing))]
+            } else {
+                vec![restart(member, focus.start_after(0, self.variant.linger() + into_work))]
+            };
+            Schedule::new(faults, focus.at + self.lengths.servers)
+        };
+
+        let mut aims = Vec::new();
+        if processing.is_zero() {
+            aims.push(moment(0, 1).into());
+        } else {
+            let moments = [2, 0, 1, 3, 4, 5].map(|trips| moment(1, trips)).into();
+            aims.push(Aim { moments, danger: Some(Danger::UnfinishedWork(member.name.clone())) });
+            if !self.has_slow_links {
+                aims.extend(plain([moment(3, 2), moment(7, 2)]));
             }
         }
-        schedules
+        aims
     }
 
-    fn first_members(&self) -> impl Iterator<Item = &'a Workload> {
-        let members = self.variant.workloads.iter().filter(|it| it.membership().is_some());
-        let mut groups = BTreeSet::new();
-        members.filter(move |member| groups.insert(member.membership().map(|it| &it.group)))
+    fn client_freezes(&self) -> Vec<Aim> {
+        let mut aims = Vec::new();
+        for member in self.busy_members() {
+            let length = self.lengths.consumers;
+            if let Some(focus) = self.focus_on_output(member) {
+                aims.push(self.in_transaction(FaultKind::Pause, member, &focus, length));
+            } else {
+                let focus = self.focus_of(member);
+                let start = focus.start_after(0, self.variant.linger() + 2 * self.trip);
+                let pause = failure(FaultKind::Pause, client(member), start, length);
+                aims.push(Schedule::new(vec![pause], focus.at + length).into());
+            }
+        }
+
+        for (producer, focus) in self.distinct_producers() {
+            if producer.transactional_id().is_some() {
+                let length = self.lengths.producers;
+                aims.push(self.in_transaction(FaultKind::Pause, producer, &focus, length));
+            }
+        }
+        aims
     }
 
-    /// One for each topic, and another one if some of its producers have transactions.
-    fn first_producers(&self) -> impl Iterator<Item = &'a Workload> {
+    /// A record may be the last of its transaction, and its first append takes up to four trips.
+    fn in_transaction(
+        &self,
+        kind: FaultKind,
+        writer: &Workload,
+        focus: &Focus,
+        length: Duration,
+    ) -> Aim {
+        let linger = writer.writer_config().expect("it has transactions").linger;
+        let moment = |(records, trips): (u64, u32)| {
+            let start = focus.start_after(records, linger + self.trip * trips);
+            Schedule::new(vec![failure(kind, client(writer), start, length)], focus.at + length)
+        };
+        Aim {
+            moments: [(0, 3), (1, 3), (0, 2), (0, 4), (2, 2)].map(moment).into(),
+            danger: Some(Danger::OpenTransaction(writer.name.clone())),
+        }
+    }
+
+    fn cuts_of_producers(&self) -> Vec<Schedule> {
+        let length = self.lengths.producers;
+        let cut = |(producer, focus): (&Workload, Focus)| {
+            let start = focus.start_at_commit();
+            let cut = failure(FaultKind::Isolate, client(producer), start, length);
+            Schedule::new(vec![cut], focus.at + length)
+        };
+        self.distinct_producers().into_iter().map(cut).collect()
+    }
+
+    fn members_of(&self, group: &str) -> impl Iterator<Item = &'a Workload> {
+        let clients = self.variant.workloads.iter();
+        clients.filter(move |client| client.membership().is_some_and(|it| it.group == group))
+    }
+
+    /// One member of each group. If possible, it may be away, and it has work.
+    fn busy_members(&self) -> Vec<&'a Workload> {
+        let memberships = self.variant.workloads.iter().filter_map(Workload::membership);
+        let groups = memberships.map(|membership| &membership.group).sorted().dedup();
+
+        let is_busy = |member: &Workload| {
+            let mut foci = self.foci.iter().filter(|focus| member.has_topic(&focus.topic));
+            foci.any(|focus| focus.of_client(&member.name).is_some())
+        };
+        let best = |group: &String| {
+            self.members_of(group).min_by_key(|member| (!self.lets_away(member), !is_busy(member)))
+        };
+        groups.filter_map(best).collect()
+    }
+
+    /// One of the producers that have the same topic and the same settings, each with its focus.
+    fn distinct_producers(&self) -> Vec<(&'a Workload, Focus)> {
         let workloads = self.variant.workloads.iter();
-        let producers = workloads.filter(|it| it.load().is_some() && !it.is_past());
-        let mut sorts = BTreeSet::new();
-        producers.filter(move |it| sorts.insert((it.topics(), it.transactional_id().is_some())))
-    }
+        let producers = workloads.filter(|client| client.load().is_some() && !client.is_past());
 
-    fn first_transactional_producers(&self) -> impl Iterator<Item = &'a Workload> {
-        self.first_producers().filter(|producer| producer.transactional_id().is_some())
+        let mut sorts = Vec::new();
+        let mut distinct = Vec::new();
+        for producer in producers.sorted_by_key(|producer| !self.lets_away(producer)) {
+            let on_error = producer.load().map(|load| load.on_error);
+            let sort = (producer.topics(), producer.entries(None), on_error);
+            if !sorts.contains(&sort)
+                && let Some(focus) = self.focus_in(&producer.topics()[0], producer)
+            {
+                sorts.push(sort);
+                distinct.push((producer, focus));
+            }
+        }
+        distinct
     }
 
     fn splits(&self, unit: Unit) -> Vec<Schedule> {
@@ -484,11 +716,12 @@ impl<'a> Planner<'a> {
                 continue;
             }
 
-            let mut faults = vec![cut(brokers.clone(), other_brokers, focus.start(), self.long)];
+            let mut faults =
+                vec![cut(brokers.clone(), other_brokers, focus.start(), self.lengths.servers)];
             faults.extend(failures(kind, &brokers, after(1, true, Duration::ZERO), recovery, 2));
             schedules.push(Schedule {
                 needs_old_page_cache: kind == FaultKind::PowerLoss,
-                ..Schedule::new(faults, focus.at + self.long + recovery)
+                ..Schedule::new(faults, focus.at + self.lengths.servers + recovery)
             });
         }
         schedules
@@ -538,6 +771,27 @@ impl Schedule {
     fn new(faults: Vec<Fault>, ends_at: Duration) -> Schedule {
         Schedule { faults, ends_at, needs_old_page_cache: false }
     }
+}
+
+impl From<Schedule> for Aim {
+    fn from(schedule: Schedule) -> Aim {
+        Aim { moments: vec![schedule], danger: None }
+    }
+}
+
+/// Aims that have one moment each.
+fn plain(schedules: impl IntoIterator<Item = Schedule>) -> Vec<Aim> {
+    schedules.into_iter().map(Aim::from).collect()
+}
+
+fn restart(member: &Workload, start: Start) -> Fault {
+    let restart = ProcessAction::Restart { config: Default::default() };
+    Fault::generated(start, restart, Some(client(member)), None)
+}
+
+fn delay(links: Links, by: Duration, start: Start, length: Duration) -> Fault {
+    let delay = NetworkAction::Delay { links, by, jitter: Duration::ZERO };
+    Fault::generated(start, delay, None, Some(length))
 }
 
 fn client(workload: &Workload) -> Target {

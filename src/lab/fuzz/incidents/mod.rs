@@ -5,330 +5,332 @@
 //!
 //! 1. A run without faults shows which partitions get records, and when (`focus`).
 //! 2. `list` turns each incident into faults for the file's own racks, leaders, coordinators and
-//!    clients, within `[tolerate]`.
-//! 3. Each schedule runs under a load that outlasts it, and the worst run gives the [`Row`].
+//!    clients, within `[tolerate]`. Some of them have to meet a certain state (`danger`).
+//! 3. Each schedule runs under a load that outlasts it, and again on slow links. If those runs
+//!    cannot judge some limit, it also runs under the file's own load.
+//! 4. The worst value that any of these runs has judged fills a cell of the [`Row`].
 //!
-//! A large scenario is played on a small copy, whose failures [`Table::confirm`] repeats at full
-//! size.
+//! A large scenario is played on a small copy. Harm to records counts there as it is, and
+//! [`Table::confirm`] repeats the worst wait at full size.
 
+mod danger;
 mod focus;
 mod list;
 mod row;
+mod run;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use faultline_judge::Signature;
 use faultline_runner::pool::lock;
-use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::{self, Pool};
-use faultline_scenario::{Expectation, Fault, FaultKind, Scenario, Timeouts, Variant, Workload};
+use faultline_scenario::{Expectation, Fault, Scenario, Variant};
 use faultline_statement::words::Language;
-use faultline_verdict::Metric;
 use strum::IntoEnumIterator as _;
 
 use self::focus::Focus;
+use self::list::{Aim, Planner};
 pub use self::list::{Incident, Title};
-use self::list::{Planner, Schedule};
 pub(crate) use self::row::Played;
 pub use self::row::{Case, Cell, IncidentResult, Row};
-use crate::load::{self, SmallCopy};
+use self::run::{Run, Stage};
+use crate::conditions::{Conditions, NotJudged, Setup};
+use crate::lengths::{Lengths, Timer};
+use crate::load;
+use crate::single;
 use crate::tested::Tested;
-use crate::{reparsed, single};
 
 /// The incidents of one variant.
 #[derive(Clone, Debug)]
 pub struct Table {
     /// The label of the variant.
     pub variant: String,
-    /// The expectations that the incidents check.
-    pub columns: Vec<Expectation>,
-    /// The other expectations, which depend on the length of the load.
-    pub unchecked: Vec<Expectation>,
+    /// The variant alone, as the file has it.
+    pub own: Scenario,
     pub rows: Vec<Row>,
-    /// Whether some producer got a rate, because it had none.
-    pub is_paced: bool,
-    /// The longest load of any run, if the file's own is shorter.
-    pub extended_to: Option<Duration>,
     /// The fewest brokers that held a record at its acknowledgement, in any run.
     pub fewest_copies: Option<usize>,
     pub tested: Tested,
-    /// The variant alone, without its faults and its unchecked expectations.
-    full: Scenario,
-    copy: Option<(SmallCopy, Scenario)>,
-    foci: Vec<Focus>,
+    /// The conditions under which each incident is played. The first has the long load.
+    stages: Vec<Stage>,
+    /// Whether the table includes one run of `own` itself, at full size.
+    runs_as_written: bool,
     /// The runs of each row.
     runs: Vec<Vec<Run>>,
 }
 
-/// One schedule of an incident.
-#[derive(Clone, Debug)]
-struct Run {
-    /// `None` if the cluster cannot have its faults.
-    searched: Option<Scenario>,
-    /// `None` if the run is not on a copy, or has too many records at full size.
-    full: Option<Scenario>,
-    played: Option<Played>,
-    /// Whether `played` is about the full size.
-    is_confirmed: bool,
-    has_failed_on_copy: bool,
+/// A run that has yet to be made.
+enum Job<'a> {
+    /// The file as it is written, at full size.
+    AsWritten,
+    OwnFaultsOnSlowLinks,
+    /// The run without faults, which this stage has already made.
+    Calm(&'a Stage),
+    Aimed(&'a Stage, Aim),
 }
 
 impl Table {
-    /// The clients that no search freezes or cuts off, although `[tolerate]` admits that.
-    pub fn spared_clients(&self) -> Vec<&Workload> {
-        let variant = &self.full.variants[0];
-        let kinds = variant.tolerance.as_ref().map(|tolerance| &tolerance.kinds);
-        let may_hold_up = [FaultKind::Pause, FaultKind::Isolate]
-            .iter()
-            .any(|kind| kinds.is_some_and(|kinds| kinds.contains(kind)));
-
-        let clients = variant.workloads.iter().filter(|client| !client.is_past());
-        clients.filter(|client| may_hold_up && !load::may_be_held_up(client, variant)).collect()
-    }
-
-    /// Plays the run without faults, and returns a table without rows. It is `None` if it would
-    /// have no column. A user's program and a mirror have none either, because their results depend
-    /// on the load and the faults of their file.
-    pub fn new(own: &Scenario, variant: usize) -> Option<Table> {
-        let mut full = single(own, variant)?;
-        let only = &mut full.variants[0];
-        if !has_incidents(only) {
+    /// Returns a table without rows. It is `None` if it would have no column. A user's program and
+    /// a mirror have none either, because their results depend on the load and the faults of their
+    /// file.
+    pub fn new(file: &Scenario, variant: usize) -> Option<Table> {
+        let own = single(file, variant)?;
+        if !has_incidents(&own.variants[0]) || own.variants[0].expect.is_empty() {
             return None;
         }
 
-        only.faults.clear();
-        only.is_calm = false;
-        let is_paced = load::pace(only);
-        let is_checked = |expected: &Expectation| {
-            load::holds_for_any_length(expected)
-                && !(is_paced && expected.metric == Metric::Throughput.name())
-        };
-        let unchecked = only.expect.extract_if(.., |expected| !is_checked(expected)).collect();
+        let long = Stage::new(Setup::new(&own, Conditions::LongLoad)?);
+        let slow = Stage::new(Setup::new(&own, Conditions::SlowLinks)?);
+        let needs_own_load = own.variants[0].expect.iter().any(|it| long.needs_own_load(it));
 
-        let label = own.variants[variant].label();
-        let mut table = Table::calm(reparsed(&full)?, label.clone(), unchecked, is_paced)?;
-        let broken = table.broken_by_extension();
-        if broken.is_empty() {
-            return Some(table);
+        let mut stages = vec![long];
+        if needs_own_load {
+            stages.push(Stage::new(Setup::new(&own, Conditions::OwnLoad)?));
+        }
+        if !slow.searched().base.variants[0].expect.is_empty() {
+            stages.push(slow);
         }
 
-        full.variants[0].expect.retain(|expected| !broken.contains(expected));
-        table.unchecked.extend(broken);
-        Table::calm(reparsed(&full)?, label, table.unchecked, is_paced)
-    }
-
-    /// Chooses the copy, and plays a load as long as those of the incidents without a fault.
-    fn calm(
-        full: Scenario,
-        variant: String,
-        unchecked: Vec<Expectation>,
-        is_paced: bool,
-    ) -> Option<Table> {
-        let columns = full.variants[0].expect.clone();
-        if columns.is_empty() {
-            return None;
-        }
-
-        let needed = last_start(&full) + focus::LATEST + load::long_fault(&full.variants[0]);
-        let length = needed.max(load::end_of_load(&full));
-        let mut longest = full.clone();
-        load::send_until(&mut longest, length);
-        let copy = SmallCopy::of(&longest.variants[0]);
-
-        let mut table = Table {
-            variant,
-            columns,
-            unchecked,
+        Some(Table {
+            variant: file.variants[variant].label(),
+            own,
             rows: Vec::new(),
-            is_paced,
-            extended_to: None,
             fewest_copies: None,
             tested: Tested::default(),
-            copy: copy.and_then(|copy| copy.apply(&full).map(|small| (copy, small))),
-            full,
-            foci: Vec::new(),
+            stages,
+            runs_as_written: true,
             runs: Vec::new(),
-        };
-
-        let mut run = table.prepare(&Schedule::without_faults(length), "no fault happens");
-        let scenario = run.searched.as_ref()?;
-        let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
-        table.foci = Focus::observed(&scenario.variants[0], &outcome);
-        run.played = Some(Played::of(scenario, &outcome));
-        table.runs.push(vec![run]);
-        Some(table)
+        })
     }
 
-    /// The expectations that hold under the file's own load, and that the longer one breaks without
-    /// a fault. A consumer may keep up with a short burst, but not with minutes of it.
-    fn broken_by_extension(&self) -> Vec<Expectation> {
-        let longer = self.runs[0][0].played.as_ref().expect("it was played first");
-        if longer.failure.is_none() {
-            return Vec::new();
-        }
+    /// The same for a scenario without faults that no user has written, so that nobody would
+    /// compare the table with its run.
+    pub fn of_setting(scenario: &Scenario) -> Option<Table> {
+        Some(Table { runs_as_written: false, ..Table::new(scenario, 0)? })
+    }
 
-        let own = Played::run(self.searched());
-        let mut broken = Vec::new();
-        for ((expected, own), longer) in self.columns.iter().zip(own.cells).zip(&longer.cells) {
-            if own.passed == Some(true) && longer.passed != Some(true) {
-                broken.push(expected.clone());
-            }
-        }
-        broken
+    pub fn columns(&self) -> &[Expectation] {
+        &self.own.variants[0].expect
     }
 
     /// The records per second of the copy and of the file, if the incidents run on a copy.
     pub fn rates(&self) -> Option<[f64; 2]> {
-        let (_, small) = self.copy.as_ref()?;
-        Some([small, &self.full].map(|scenario| load::rate(&scenario.variants[0])))
+        let long = &self.stages[0];
+        let both = [long.searched(), &long.setup];
+        if long.is_on_copy() { Some(both.map(|it| load::rate(&it.base.variants[0]))) } else { None }
     }
 
-    /// The length of a fault that has to outlast the timeouts and the limits.
+    pub fn is_played_under(&self, conditions: Conditions) -> bool {
+        self.stages.iter().any(|stage| stage.setup.conditions == conditions)
+    }
+
+    /// Whether some producer got a rate, because it had none.
+    pub fn is_paced(&self) -> bool {
+        self.stages[0].setup.is_paced
+    }
+
+    /// The length of a fault of servers that has to outlast the timeouts and the limits.
     pub fn long_fault(&self) -> Duration {
-        load::long_fault(&self.searched().variants[0])
+        Lengths::of(&self.stages[0].searched().base.variants[0]).servers
     }
 
-    fn searched(&self) -> &Scenario {
-        self.copy.as_ref().map_or(&self.full, |(_, small)| small)
+    /// The longest faults of the incidents that were played.
+    pub fn longest_faults(&self) -> Lengths {
+        let mut longest = Lengths::default();
+        for variant in self.searched().map(|scenario| &scenario.variants[0]) {
+            for fault in &variant.faults {
+                longest.include(fault, variant);
+            }
+        }
+        longest
+    }
+
+    /// The timers of the file that none of these faults has outlasted.
+    pub fn timers_left(&self) -> Vec<Timer> {
+        self.longest_faults().not_outlasted(&self.stages[0].searched().base.variants[0])
+    }
+
+    /// The longest load of any run, if the file's own is shorter.
+    pub fn extended_to(&self) -> Option<Duration> {
+        let longest = self.searched().map(load::end_of_load).max();
+        longest.filter(|longest| *longest > load::end_of_load(&self.own))
+    }
+
+    /// The scenarios of all runs whose faults the search has chosen.
+    fn searched(&self) -> impl Iterator<Item = &Scenario> {
+        let rows = self.rows.iter().zip(&self.runs);
+        let searched = rows.filter(|(row, _)| row.title.name != Incident::OwnFaults);
+        searched.flat_map(|(_, runs)| runs).map(|run| &run.scenario)
     }
 
     /// Fills the table. `on_row` gets the rows in their order, each as soon as it is known.
     pub fn play(&mut self, pool: Pool<'_>, on_row: &(dyn Fn(&Row) + Sync)) {
-        let planner = Planner::new(&self.searched().variants[0], &self.foci);
-        let mut titles = Vec::new();
-        let mut runs = Vec::new();
-        for (title, schedules) in Incident::iter().filter_map(|incident| planner.plan(incident)) {
-            let clause = title.say(Language::English);
-            titles.push(title);
-            runs.push(Vec::from_iter(schedules.iter().map(|it| self.prepare(it, &clause))));
+        self.stages = table::map(pool, self.stages.len(), |index| self.stages[index].rehearsed());
+
+        let planned = Vec::from_iter(Incident::iter().filter_map(|incident| self.plan(incident)));
+        let mut jobs = Vec::new();
+        for (row, (title, own)) in planned.iter().enumerate() {
+            jobs.extend(own.iter().enumerate().map(|(number, job)| (row, number, *title, job)));
         }
-        runs[0] = self.runs.remove(0);
 
-        let own_load = load::end_of_load(&self.full);
-        let lengths = runs.iter().flatten().flat_map(|run| &run.searched).map(load::end_of_load);
-        self.extended_to = lengths.max().filter(|longest| *longest > own_load);
-        self.runs = play_all(runs, &titles, pool, on_row);
-        self.rows = titles.iter().zip(&self.runs).map(|(it, runs)| row_of(*it, runs)).collect();
+        let waiting = planned.iter().map(|(title, jobs)| (*title, vec![None; jobs.len()]));
+        let progress = Mutex::new(Progress { waiting: waiting.collect(), ..Progress::default() });
+        pool(jobs.len(), &|index| {
+            let (row, number, title, job) = jobs[index];
+            let run = self.run(job, title);
 
-        for played in self.runs.iter().flatten().flat_map(|run| &run.played) {
+            let mut progress = lock(&progress);
+            progress.waiting[row].1[number] = Some(run);
+            progress.finish_rows(self.columns(), on_row);
+        });
+
+        let Progress { rows, runs, .. } = std::mem::take(&mut *lock(&progress));
+        for played in runs.iter().flatten().map(|run| &run.played) {
             self.tested.add(played.tested.clone());
             self.fewest_copies = self.fewest_copies.into_iter().chain(played.fewest_copies).min();
         }
+        self.rows = rows;
+        self.runs = runs;
     }
 
-    fn prepare(&self, schedule: &Schedule, clause: &str) -> Run {
-        let full = self.copy.as_ref().and_then(|(copy, _)| {
-            let faults = copy.restore(&schedule.faults);
-            under(&self.full, &Schedule { faults, ..schedule.clone() }, clause)
-        });
-        Run {
-            searched: under(self.searched(), schedule, clause),
-            full,
-            played: None,
-            is_confirmed: self.copy.is_none(),
-            has_failed_on_copy: false,
-        }
-    }
+    /// Returns `None` if the file lacks the subject of the incident.
+    fn plan(&self, incident: Incident) -> Option<(Title, Vec<Job<'_>>)> {
+        let (title, _) = self.stages[0].planner().plan(incident)?;
+        let has_faults = !self.own.variants[0].faults.is_empty();
 
-    /// Repeats failures of the copy at full size, until `wanted` distinct ones are confirmed or
-    /// none is left. A run that passes there no longer fails its row.
-    pub fn confirm(&mut self, wanted: usize, pool: Pool<'_>) {
-        loop {
-            let mut places = self.next_to_confirm();
-            places.truncate(wanted.saturating_sub(self.failures().len()));
-            if places.is_empty() {
-                return;
+        let mut jobs = Vec::new();
+        match incident {
+            Incident::OwnFaults if !has_faults => return None,
+            Incident::OwnFaults => {
+                jobs.push(Job::AsWritten);
+                if self.is_played_under(Conditions::SlowLinks) {
+                    jobs.push(Job::OwnFaultsOnSlowLinks);
+                }
             }
-
-            let results = table::map(pool, places.len(), |index| {
-                let (row, run) = places[index];
-                self.runs[row][run].full.as_ref().map(Played::run)
-            });
-            for ((row, run), played) in places.into_iter().zip(results) {
-                let run = &mut self.runs[row][run];
-                run.played = played;
-                run.is_confirmed = true;
-                run.has_failed_on_copy = true;
-                self.rows[row] = row_of(self.rows[row].title, &self.runs[row]);
+            Incident::NoFault => {
+                if !has_faults && self.runs_as_written {
+                    jobs.push(Job::AsWritten);
+                }
+                jobs.extend(self.stages.iter().map(Job::Calm));
             }
-        }
-    }
-
-    /// The row and the run of one failure for each signature that is not confirmed, losses first.
-    fn next_to_confirm(&self) -> Vec<(usize, usize)> {
-        let confirmed = self.failures();
-        let mut known = BTreeSet::from_iter(confirmed.iter().map(|(_, case)| case.key()));
-
-        let mut places = Vec::new();
-        for (row, runs) in self.runs.iter().enumerate() {
-            for (number, run) in runs.iter().enumerate() {
-                let Some(case) = run.case() else { continue };
-                if run.full.is_some() && known.insert(case.key()) {
-                    places.push((!case.loses_records(), (row, number)));
+            _ => {
+                for stage in &self.stages {
+                    let aims = stage.planner().plan(incident).into_iter().flat_map(|(_, it)| it);
+                    jobs.extend(aims.map(|aim| Job::Aimed(stage, aim)));
                 }
             }
         }
-        places.sort();
-        places.into_iter().map(|(_, place)| place).collect()
+        Some((title, jobs))
+    }
+
+    /// Returns `None` if the cluster cannot have the faults.
+    fn run(&self, job: &Job<'_>, title: Title) -> Option<Run> {
+        match job {
+            Job::AsWritten => Some(Run::as_written(&self.own)),
+            Job::OwnFaultsOnSlowLinks => Run::on_slow_links(&self.own),
+            Job::Calm(stage) => stage.calm.clone(),
+            Job::Aimed(stage, aim) => stage.play(aim, &title.say(Language::English)),
+        }
+    }
+
+    /// Repeats the worst failed wait of the copy at full size. If it passes there, it no longer
+    /// fails its row, and the next one is repeated unless another failure decides the result.
+    pub fn confirm(&mut self) {
+        while let Some((row, number)) = self.worst_unconfirmed() {
+            self.runs[row][number].repeat_at_full_size();
+            let runs = Vec::from_iter(self.runs[row].iter().cloned().map(Some));
+            let title = self.rows[row].title;
+            self.rows[row] = Row::of(title, &self.own.variants[0].expect, &runs);
+
+            if !self.failures().is_empty() {
+                return;
+            }
+        }
+    }
+
+    /// Whether [`Table::confirm`] has a run to repeat.
+    pub fn has_unconfirmed(&self) -> bool {
+        self.worst_unconfirmed().is_some()
+    }
+
+    fn worst_unconfirmed(&self) -> Option<(usize, usize)> {
+        let mut places = Vec::new();
+        for (row, runs) in self.runs.iter().enumerate() {
+            for (number, run) in runs.iter().enumerate() {
+                places.extend(run.unconfirmed_excess().map(|excess| (excess, (row, number))));
+            }
+        }
+        // Among equals, the last one is taken, and that should be the most common incident.
+        places.into_iter().rev().max_by_key(|(excess, _)| *excess).map(|(_, place)| place)
     }
 
     /// Says why the table cannot pass, although it has no confirmed failure.
     pub fn gap(&self) -> Option<&'static str> {
-        let has = |result| self.rows.iter().skip(1).any(|row| row.result == result);
         if self.rows.iter().any(Row::has_failed) && self.failures().is_empty() {
             return Some("an incident has failed on the copy, and cannot run at full size");
         }
-        if has(IncidentResult::NotReached) && !has(IncidentResult::Passed) {
-            return Some("no incident came about");
+
+        let count = |result| {
+            let aimed = self.rows.iter().filter(|row| row.title.name > Incident::NoFault);
+            aimed.filter(|row| row.result == result).count()
+        };
+        let first = &self.rows[0];
+        if first.title.name == Incident::OwnFaults && first.result == IncidentResult::NotReached {
+            return Some("one of your own faults has not taken effect while the clients worked");
+        }
+        if count(IncidentResult::NotReached) > count(IncidentResult::Passed) {
+            return Some("most incidents did not come about");
         }
         None
     }
 
-    /// The first confirmed case of each distinct failure, losses first.
+    /// The first confirmed case of each distinct failure, losses first. One on the file's own links
+    /// is preferred.
     pub fn failures(&self) -> Vec<(&Row, &Case)> {
-        let mut known = BTreeSet::new();
         let mut failures = Vec::new();
         for row in &self.rows {
-            for case in row.cases.iter().filter(|case| case.is_confirmed) {
-                if known.insert(case.key()) {
-                    failures.push((row, case));
-                }
-            }
+            let confirmed = row.cases.iter().filter(|case| case.is_confirmed);
+            failures.extend(confirmed.map(|case| (row, case)));
         }
-        failures.sort_by_key(|(_, case)| !case.loses_records());
+        failures.sort_by_key(|(_, case)| (!case.loses_records(), case.is_on_slow_links));
+
+        // A loss is a failure of its own, also if another expectation has given it its signature.
+        let mut known = BTreeSet::new();
+        failures.retain(|(_, it)| known.insert((it.failure.signature.clone(), it.loses_records())));
         failures
     }
-}
 
-impl Case {
-    /// A loss is a failure of its own, also if another expectation has given it its signature.
-    fn key(&self) -> (Signature, bool) {
-        (self.failure.signature.clone(), self.loses_records())
+    /// The metrics of the columns that no incident with a fault has judged.
+    pub fn never_judged(&self) -> Vec<&str> {
+        let with_faults = self.rows.iter().filter(|row| row.title.name != Incident::NoFault);
+        let passed = Vec::from_iter(with_faults.filter(|it| it.result == IncidentResult::Passed));
+        let is_judged =
+            |index: usize| passed.iter().any(|it| it.expectations[index].passed.is_some());
+
+        let columns = self.columns().iter().enumerate();
+        columns.filter(|(index, _)| !is_judged(*index)).map(|(_, it)| it.metric.as_str()).collect()
     }
-}
 
-impl Run {
-    fn case(&self) -> Option<Case> {
-        let scenario = self.full.as_ref().or(self.searched.as_ref())?;
-        self.played.as_ref()?.case(scenario, self.is_confirmed)
+    /// The reasons for which some cells were not judged.
+    pub fn reasons_not_judged(&self) -> BTreeSet<NotJudged> {
+        let shown = self.rows.iter().filter(|row| row.result != IncidentResult::NotReached);
+        shown.flat_map(|row| &row.expectations).filter_map(|cell| cell.not_judged).collect()
     }
 }
 
 /// The faults of each incident that the variant tolerates, for a strategy that cannot run it first.
 /// `turn` chooses the partitions.
 pub(crate) fn schedules(own: &Scenario, turn: usize) -> Vec<Vec<Fault>> {
-    let variant = &own.variants[0];
-    if !has_incidents(variant) {
+    if !has_incidents(&own.variants[0]) {
         return Vec::new();
     }
 
+    let Some(setup) = Setup::new(own, Conditions::OwnLoad) else { return Vec::new() };
     let foci = Focus::assumed(own, turn);
-    let planner = Planner::new(variant, &foci);
+    let planner = Planner::new(&setup, &foci);
     let planned = Incident::iter().filter_map(|incident| planner.plan(incident));
-    planned.flat_map(|(_, schedules)| schedules).map(|schedule| schedule.faults).collect()
+    planned.flat_map(|(_, aims)| aims).map(|mut aim| aim.moments.remove(0).faults).collect()
 }
 
 fn has_incidents(variant: &Variant) -> bool {
@@ -338,102 +340,25 @@ fn has_incidents(variant: &Variant) -> bool {
         && variant.topics.iter().any(|topic| is_used(&topic.name))
 }
 
-/// The time of the last start, end, pause or seek of a client.
-fn last_start(scenario: &Scenario) -> Duration {
-    let time = |client: &Workload| client.start.max(client.last_scheduled_time());
-    scenario.variants[0].workloads.iter().map(time).max().unwrap_or_default()
-}
-
-/// The scenario with the faults of a schedule, and a load that lasts until the cluster has
-/// recovered from them. `None` if that is invalid.
-fn under(base: &Scenario, schedule: &Schedule, clause: &str) -> Option<Scenario> {
-    let Timeouts { long, recovery, .. } = Timeouts::of(&base.variants[0]);
-    let seconds = (schedule.ends_at.max(last_start(base)) + recovery).as_secs_f64().ceil();
-    let end = Duration::from_secs(seconds as u64);
-
-    let mut scenario = base.clone();
-    scenario.title = format!("The expectations hold when {clause}.");
-    load::send_until(&mut scenario, end);
-    let variant = &mut scenario.variants[0];
-    variant.faults.clone_from(&schedule.faults);
-
-    // The run ends when its clients are done. Only a producer without a rate may need the file's
-    // duration for that.
-    let has_flood = variant.producers().any(|(_, load, _)| load.rate.is_none() && !load.is_past);
-    scenario.duration = if has_flood && base.duration.is_some() { Some(end + long) } else { None };
-
-    // The ISR shrinks after 30 s at the earliest, and Linux writes back within 40 s. Few moments
-    // fall into that window. Without writeback, every run shows what happens in it.
-    let cluster = &mut variant.cluster;
-    let has_window = cluster
-        .writeback
-        .is_some_and(|writeback| writeback.age_max() > cluster.config.replica_lag_time_max);
-    if schedule.needs_old_page_cache && has_window {
-        cluster.writeback = None;
-        scenario.title += " Writeback is off, to show a power loss just before it.";
-    }
-    reparsed(&scenario)
-}
-
-/// Plays the runs of all rows that have not been played.
-fn play_all(
-    runs: Vec<Vec<Run>>,
-    titles: &[Title],
-    pool: Pool<'_>,
-    on_row: &(dyn Fn(&Row) + Sync),
-) -> Vec<Vec<Run>> {
-    let mut jobs = BTreeMap::new();
-    for (row, runs) in runs.iter().enumerate() {
-        for (number, run) in runs.iter().enumerate().filter(|(_, run)| run.played.is_none()) {
-            jobs.extend(run.searched.clone().map(|scenario| ((row, number), scenario)));
-        }
-    }
-    let jobs = Vec::from_iter(jobs);
-
-    let progress = Mutex::new(Progress { runs, rows_shown: 0 });
-    lock(&progress).show_finished(titles, on_row);
-    pool(jobs.len(), &|job| {
-        let ((row, number), scenario) = &jobs[job];
-        let played = Played::run(scenario);
-
-        let mut progress = lock(&progress);
-        progress.runs[*row][*number].played = Some(played);
-        progress.show_finished(titles, on_row);
-    });
-    std::mem::take(&mut lock(&progress).runs)
-}
-
+/// Collects the runs, which end in any order, into rows.
+#[derive(Default)]
 struct Progress {
+    /// The result of each job of each row, once it is done.
+    waiting: Vec<(Title, Vec<Option<Option<Run>>>)>,
+    rows: Vec<Row>,
     runs: Vec<Vec<Run>>,
-    rows_shown: usize,
 }
 
 impl Progress {
-    fn show_finished(&mut self, titles: &[Title], on_row: &dyn Fn(&Row)) {
-        let is_finished = |run: &Run| run.played.is_some() || run.searched.is_none();
-        while let Some(runs) = self.runs.get(self.rows_shown)
-            && runs.iter().all(is_finished)
+    fn finish_rows(&mut self, columns: &[Expectation], on_row: &dyn Fn(&Row)) {
+        while let Some((title, jobs)) = self.waiting.get_mut(self.rows.len())
+            && jobs.iter().all(Option::is_some)
         {
-            on_row(&row_of(titles[self.rows_shown], runs));
-            self.rows_shown += 1;
+            let runs = Vec::from_iter(jobs.drain(..).flatten());
+            let row = Row::of(*title, columns, &runs);
+            on_row(&row);
+            self.rows.push(row);
+            self.runs.push(runs.into_iter().flatten().collect());
         }
     }
-}
-
-fn row_of(title: Title, runs: &[Run]) -> Row {
-    if runs.is_empty() {
-        return Row::empty(title, IncidentResult::Excluded);
-    }
-
-    let is_played = runs.iter().all(|run| run.played.is_some());
-    let result = if is_played { IncidentResult::Passed } else { IncidentResult::NotReached };
-    let mut row = Row::empty(title, result);
-    for run in runs {
-        if let Some(played) = &run.played {
-            row.add(played, run.case());
-        }
-    }
-    row.cases.sort_by_key(|case| Reverse(case.failed.first().map(Cell::gravity)));
-    row.fails_only_on_copy = !row.has_failed() && runs.iter().any(|run| run.has_failed_on_copy);
-    row
 }

@@ -1,16 +1,20 @@
 //! The result of one incident against the expectations of a scenario.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_judge::{Class, Failure, RunOutcome};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{FaultKind, Scenario};
+use faultline_scenario::{Expectation, FaultKind, Scenario};
 use faultline_timeline::logs::holders;
-use faultline_verdict::{Check, ExpectationReport, JudgedRun, Language, Metric};
+use faultline_verdict::{Check, ExpectationReport, JudgedRun, Language, Metric, Obstacle};
 use serde::{Deserialize, Serialize};
 
 use super::Title;
+use super::run::Run;
+use crate::conditions::{Changes, Conditions, NotJudged, allows_no_harm, with_only_harm};
 use crate::known;
+use crate::shrink::is_no_bug;
 use crate::tested::Tested;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -18,7 +22,7 @@ use crate::tested::Tested;
 pub enum IncidentResult {
     Passed,
     Failed,
-    /// Some fault never began, because the state for which it waited did not come.
+    /// Some fault never began, or no run has met the state that makes it dangerous.
     NotReached,
     /// `[tolerate]` does not admit it.
     Excluded,
@@ -32,6 +36,11 @@ pub struct Row {
     pub result: IncidentResult,
     /// It has failed on the small copy, and then passed at full size.
     pub fails_only_on_copy: bool,
+    /// The most records that one of its runs has lost, and has duplicated.
+    #[serde(default)]
+    pub lost: u64,
+    #[serde(default)]
+    pub duplicated: u64,
     /// They are in the order of the table's columns. An excluded incident has none.
     pub expectations: Vec<Cell>,
     /// The runs that have failed, the worst first.
@@ -44,12 +53,26 @@ pub struct Row {
 pub struct Cell {
     /// `lost`, or `lost in topic payments`
     pub metric: String,
-    /// `None` if a run could not check it, or if an accepted defect of Kafka has broken it.
+    /// `None` if no run has judged it, if one could not check it, or if an accepted defect of Kafka
+    /// has broken it.
     pub passed: Option<bool>,
+    /// The reason why no run has judged it, if the search itself has made it so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_judged: Option<NotJudged>,
+    /// Only runs on slow links have failed it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_slow_links: bool,
     /// A count, or milliseconds.
     pub value: u64,
     /// The value with its unit.
     pub text: String,
+    /// The name of the metric, and the topic or the group.
+    #[serde(skip)]
+    subject: (String, Option<String>),
+    #[serde(skip)]
+    pub(super) forbids_harm: bool,
+    #[serde(skip)]
+    limit: u64,
     #[serde(skip)]
     excess: i64,
 }
@@ -58,10 +81,11 @@ pub struct Cell {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Case {
     pub failure: Failure,
-    /// It has the load of the user's file, also if the run was on a copy.
+    /// It has only the expectations that its run has judged.
     pub scenario: Scenario,
-    /// Whether this very scenario has failed.
+    /// Whether this very scenario has failed. Otherwise only its small copy has.
     pub is_confirmed: bool,
+    pub is_on_slow_links: bool,
     /// The expectations that have failed.
     pub failed: Vec<Cell>,
     pub known_defects: Vec<String>,
@@ -71,50 +95,102 @@ pub struct Case {
 #[derive(Clone, Debug)]
 pub(crate) struct Played {
     pub failure: Option<Failure>,
+    /// The failure that remains without the limits that depend on the size of the load.
+    pub harm: Option<Failure>,
     pub known_defects: Vec<String>,
     pub cells: Vec<Cell>,
-    /// Whether each fault has begun when it was due.
-    pub is_reached: bool,
+    /// Every fault has taken effect, and not all of them came after the work.
+    pub is_as_written: bool,
     pub tested: Tested,
     pub fewest_copies: Option<usize>,
+    lost: u64,
+    duplicated: u64,
 }
 
 impl Played {
-    pub fn run(scenario: &Scenario) -> Played {
-        Played::of(scenario, &run_one(scenario, 0, scenario.seed, RunOptions::default()))
+    pub fn run(scenario: &Scenario, changes: Changes) -> Played {
+        let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
+        Played::of(scenario, &outcome, changes, Class::Bug)
     }
 
-    pub fn of(scenario: &Scenario, outcome: &RunOutcome) -> Played {
-        let report = JudgedRun::with_metrics(scenario, 0, outcome);
-        let (failure, of_release) = known::judge(scenario, &report, Class::Bug);
+    /// A finding that no expectation names counts only from the class `least` on.
+    pub fn of(scenario: &Scenario, outcome: &RunOutcome, changes: Changes, least: Class) -> Played {
+        let mut report = JudgedRun::with_metrics(scenario, 0, outcome);
+        changes.excuse_unfinished_groups(&mut report);
+        let (failure, of_release) = known::judge(scenario, &report, least);
 
         let expectations = &report.conclusion.expectations;
         let causes = expectations.iter().flat_map(|expectation| &expectation.known_defects);
         let names = causes.map(|cause| cause.name()).chain(of_release.iter().map(|it| it.name()));
-        Played {
+        let is_late =
+            |it: &ExpectationReport| it.check == Check::Unchecked(Obstacle::FaultsTooLate);
+        let mut played = Played {
             known_defects: BTreeSet::from_iter(names).into_iter().map(str::to_owned).collect(),
             cells: expectations.iter().map(|it| Cell::of(it, failure.is_some())).collect(),
-            is_reached: is_reached(scenario, outcome),
+            is_as_written: report.conclusion.is_as_written && !expectations.iter().any(is_late),
             tested: Tested::of(&scenario.variants[0], outcome, &report),
             fewest_copies: fewest_copies(outcome),
+            lost: report.metrics.shown(Metric::Lost),
+            duplicated: report.metrics.shown(Metric::Duplicated),
+            harm: None,
             failure,
+        };
+
+        let has_harm = played.cells.iter().any(|cell| cell.forbids_harm && cell.has_failed());
+        if has_harm || played.failure.as_ref().is_some_and(|failure| !is_no_bug(failure)) {
+            let only = with_only_harm(scenario);
+            let mut report = JudgedRun::with_metrics(&only, 0, outcome);
+            changes.excuse_unfinished_groups(&mut report);
+            played.harm = known::judge(&only, &report, least).0;
         }
+        played
     }
 
-    /// Returns `None` if the run has passed. `scenario` has its faults at full size.
-    pub fn case(&self, scenario: &Scenario, is_confirmed: bool) -> Option<Case> {
+    /// Whether it has failed in a way that a small copy may have invented.
+    pub fn needs_full_size(&self) -> bool {
+        let has_failed_limit = self.cells.iter().any(|it| it.has_failed() && !it.forbids_harm);
+        self.failure.is_some() && (self.harm.is_none() || has_failed_limit)
+    }
+
+    /// Returns `None` if the run has passed.
+    pub fn case(&self, scenario: &Scenario) -> Option<Case> {
         Some(Case {
             failure: self.failure.clone()?,
             scenario: scenario.clone(),
-            is_confirmed,
+            is_confirmed: true,
+            is_on_slow_links: false,
             failed: self.cells.iter().filter(|cell| cell.has_failed()).cloned().collect(),
             known_defects: self.known_defects.clone(),
         })
     }
+
+    /// The same for [`Played::harm`].
+    pub fn case_of_harm(&self, scenario: &Scenario) -> Option<Case> {
+        let mut case = Case { failure: self.harm.clone()?, ..self.case(scenario)? };
+        case.failed.retain(|cell| cell.forbids_harm);
+        Some(case)
+    }
+
+    /// The cell of each column, if the run has one.
+    fn cells_for(&self, columns: &[Expectation], changes: Changes) -> Vec<Option<&Cell>> {
+        let mut left = Vec::from_iter(&self.cells);
+        let mut cells = Vec::new();
+        for column in columns {
+            let place = left.iter().position(|cell| cell.subject == subject_of(column));
+            let place = place.filter(|_| changes.excuses(column).is_none());
+            cells.push(place.map(|place| left.remove(place)));
+        }
+        cells
+    }
+}
+
+fn subject_of(column: &Expectation) -> (String, Option<String>) {
+    (column.metric.clone(), column.topic.clone().or(column.group.clone()))
 }
 
 impl Cell {
     fn of(expectation: &ExpectationReport, has_run_failed: bool) -> Cell {
+        let ExpectationReport { name, metric, compare, value, .. } = *expectation;
         Cell {
             metric: expectation.subject(),
             passed: match expectation.check {
@@ -122,12 +198,39 @@ impl Cell {
                 Check::Failed if has_run_failed => Some(false),
                 Check::Failed | Check::Unchecked(_) => None,
             },
+            not_judged: match expectation.check {
+                Check::Unchecked(Obstacle::NoFault) => Some(NotJudged::NoSingleIncident),
+                Check::Unchecked(Obstacle::FaultsTooLate) => Some(NotJudged::Load),
+                Check::Met | Check::Failed | Check::Unchecked(_) => None,
+            },
+            needs_slow_links: false,
             value: expectation.actual,
-            text: match expectation.metric {
+            text: match metric {
                 Some(metric) if metric.is_time() => Language::English.duration(expectation.actual),
                 Some(_) | None => expectation.found(),
             },
+            subject: (name.to_owned(), expectation.topic.clone().or(expectation.group.clone())),
+            forbids_harm: allows_no_harm(metric, compare, value),
+            limit: value,
             excess: expectation.excess(),
+        }
+    }
+
+    /// A cell without a value. Without a `reason`, its run has ended without a result.
+    fn empty(column: &Expectation, reason: Option<NotJudged>) -> Cell {
+        let place =
+            serde_json::json!({ "topic": column.topic, "group": column.group, "cluster": null });
+        Cell {
+            metric: column.metric.clone() + &Language::English.say("expectation-place", place),
+            passed: None,
+            not_judged: reason,
+            needs_slow_links: false,
+            value: 0,
+            text: String::new(),
+            subject: subject_of(column),
+            forbids_harm: false,
+            limit: column.value,
+            excess: 0,
         }
     }
 
@@ -136,12 +239,19 @@ impl Cell {
     }
 
     pub fn is_loss(&self) -> bool {
-        self.has_failed() && self.metric == Metric::Lost.name()
+        self.has_failed() && self.subject.0 == Metric::Lost.name()
     }
 
-    /// The higher, the worse.
-    pub(super) fn gravity(&self) -> (bool, bool, i64) {
-        (self.has_failed(), self.passed.is_none(), self.excess)
+    /// Its distance from its limit, in thousandths of that limit.
+    pub(super) fn relative_excess(&self) -> i64 {
+        self.excess.saturating_mul(1_000) / self.limit.max(1) as i64
+    }
+
+    /// The higher, the more a row has to show it.
+    fn gravity(&self) -> impl Ord + use<> {
+        let is_unchecked = self.passed.is_none() && self.not_judged.is_none();
+        let reason = Reverse(self.not_judged);
+        (self.has_failed(), !self.needs_slow_links, is_unchecked, reason, self.excess)
     }
 }
 
@@ -157,26 +267,32 @@ impl Case {
 }
 
 impl Row {
-    /// A row without a run.
-    pub(super) fn empty(title: Title, result: IncidentResult) -> Row {
-        Row { title, result, fails_only_on_copy: false, expectations: vec![], cases: vec![] }
-    }
+    /// Joins the runs of an incident. One is `None` if the cluster cannot have its faults.
+    pub(super) fn of(title: Title, columns: &[Expectation], all: &[Option<Run>]) -> Row {
+        let runs = Vec::from_iter(all.iter().flatten());
+        let mut cases = Vec::from_iter(runs.iter().flat_map(|run| run.cases()));
+        cases
+            .sort_by_key(|it| (it.is_on_slow_links, Reverse(it.failed.first().map(Cell::gravity))));
 
-    /// Adds a run, which has failed if it comes with a `case`.
-    pub(super) fn add(&mut self, played: &Played, case: Option<Case>) {
-        for (index, cell) in played.cells.iter().enumerate() {
-            match self.expectations.get_mut(index) {
-                Some(worst) if worst.gravity() < cell.gravity() => *worst = cell.clone(),
-                Some(_) => {}
-                None => self.expectations.push(cell.clone()),
-            }
-        }
+        let result = if all.is_empty() {
+            IncidentResult::Excluded
+        } else if !cases.is_empty() {
+            IncidentResult::Failed
+        } else if runs.len() == all.len() && is_reached(&runs) {
+            IncidentResult::Passed
+        } else {
+            IncidentResult::NotReached
+        };
 
-        if let Some(case) = case {
-            self.result = IncidentResult::Failed;
-            self.cases.push(case);
-        } else if !played.is_reached && self.result == IncidentResult::Passed {
-            self.result = IncidentResult::NotReached;
+        let results = runs.iter().flat_map(|run| [&run.played].into_iter().chain(run.repetition()));
+        Row {
+            title,
+            result,
+            fails_only_on_copy: cases.is_empty() && runs.iter().any(|it| it.repetition().is_some()),
+            lost: results.clone().map(|played| played.lost).max().unwrap_or(0),
+            duplicated: results.map(|played| played.duplicated).max().unwrap_or(0),
+            expectations: worst_cells(columns, &runs),
+            cases,
         }
     }
 
@@ -194,20 +310,55 @@ impl Row {
     }
 }
 
-fn is_reached(scenario: &Scenario, outcome: &RunOutcome) -> bool {
-    let has_happened = |(index, fault): (usize, &faultline_scenario::Fault)| {
-        let has_fired = outcome.faults.iter().any(|fired| fired.index == index);
-        let is_late = outcome.admissions.get(&index).is_some_and(|it| !it.is_on_time());
-        match FaultKind::of(fault, &scenario.variants[0]) {
-            // The file's poison record is no part of the incident.
-            None => true,
-            // A rolling restart waits for the recovery of each broker anyway.
-            Some(_) if fault.action.roll().is_some() => has_fired,
-            Some(_) => has_fired && !is_late,
+/// Whether the faults of all runs have begun, and each danger was met in at least one of them.
+fn is_reached(runs: &[&Run]) -> bool {
+    let mut dangers = BTreeMap::new();
+    for (danger, is_met) in runs.iter().filter_map(|run| run.danger.as_ref()) {
+        *dangers.entry(danger).or_insert(false) |= is_met;
+    }
+    dangers.values().all(|is_met| *is_met) && runs.iter().all(|it| it.is_complete || it.is_optional)
+}
+
+fn worst_cells(columns: &[Expectation], runs: &[&Run]) -> Vec<Cell> {
+    let mut worst: Vec<Cell> = Vec::new();
+    for run in runs {
+        for (index, cell) in cells_of(run, columns).into_iter().enumerate() {
+            match worst.get_mut(index) {
+                Some(known) if known.gravity() < cell.gravity() => *known = cell,
+                Some(_) => {}
+                None => worst.push(cell),
+            }
         }
-    };
-    outcome.unfinished_rolls.is_empty()
-        && scenario.variants[0].faults.iter().enumerate().all(has_happened)
+    }
+    worst
+}
+
+/// What one run says about each column.
+fn cells_of(run: &Run, columns: &[Expectation]) -> Vec<Cell> {
+    let of_copy = run.played.cells_for(columns, run.changes);
+    let last = run.repetition().unwrap_or(&run.played);
+
+    let mut cells = Vec::new();
+    for ((column, of_copy), own) in
+        columns.iter().zip(of_copy).zip(last.cells_for(columns, run.changes))
+    {
+        // Harm to records on a copy counts also if the full size has none.
+        let harm = of_copy.filter(|cell| cell.forbids_harm && cell.has_failed());
+        let cell = match own.filter(|cell| cell.has_failed()).or(harm).or(own) {
+            Some(cell) if cell.has_failed() => {
+                Cell { needs_slow_links: run.conditions == Conditions::SlowLinks, ..cell.clone() }
+            }
+            Some(cell) if run.is_complete || last.failure.is_some() => cell.clone(),
+            _ if let Some(reason) = run.changes.excuses(column) => {
+                Cell::empty(column, Some(reason))
+            }
+            _ if last.failure.is_some() && last.cells.is_empty() => Cell::empty(column, None),
+            // The load has ended before a fault came, or has been too much for a group.
+            _ => Cell::empty(column, Some(NotJudged::Load)),
+        };
+        cells.push(cell);
+    }
+    cells
 }
 
 /// The fewest brokers that held a record at its acknowledgement. `None` if there was none.

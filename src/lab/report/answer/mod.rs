@@ -37,7 +37,7 @@ use crate::harm_line::mode_text;
 use crate::headline::{attention, has_lag_of_markers, is_harmless, variant_name};
 use crate::mirror::amounts_across;
 use crate::phrases::{command_of, run_arguments, spaced};
-use crate::seeds::{allowed_modes, further_seeds};
+use crate::seeds::further_seeds;
 use crate::story::{Worded, left_out};
 use crate::{ExpectationReport, Harm, JudgedRun, Language, Metric, Mode, RemedyKind, Verdict};
 
@@ -138,7 +138,6 @@ impl Answer {
         others.extend(general_advice(run, language).map(|text| ("advice", text)));
         others.extend(other_harms(variant, run, &shown, language).map(|text| ("also", text)));
         others.extend(further_seeds(all, language).map(|text| ("further-seeds", text)));
-        others.extend(allowed_modes(run, all, language).map(|text| ("risk", text)));
         let labelled = |(label, text): (&str, String)| (language.plain(label), text);
 
         Answer {

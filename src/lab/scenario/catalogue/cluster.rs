@@ -139,29 +139,30 @@ keys! {
         => |tolerance| tolerance.racks;
     /// further servers that may be unhealthy, in any rack
     "machines": Integer(0, 100), Is("0"), like 1 => |tolerance| tolerance.machines;
-    /// the kinds of fault that a search may add
-    "kinds": Custom(|| array(json!({"enum": kind_names(FaultKind::all())}), 1)),
+    /// the kinds of fault that a search may add. `"+client-crash"` adds one to the default kinds,
+    /// and `"-partial-cut"` removes one
+    "kinds": Custom(|| array(json!({"enum": spellings_of_kinds()}), 1)),
         Means("see below"), like ["crash", "power-loss"]
-        => |tolerance| unusual_kinds(tolerance);
+        => |tolerance| non_empty(&tolerance.written_kinds());
+    /// the clients that a search may crash, freeze or cut off, as far as `kinds` has such faults:
+    /// `["group(billing)", "client(producer-1)"]`, or `[]` for none
+    "clients": Custom(|| array(json!({"type": "string"}), 0)), Means("all"), like []
+        => |tolerance| tolerance.clients.clone();
+    /// the longest time for which such a client is away
+    "clients-away": Named("duration"), Means("until its timeouts and limits have passed"),
+        like "2m" => |tolerance| tolerance.clients_away;
     /// known defects of Kafka that you accept. `faultline fuzz` names them, and still passes
     "known-defects": Custom(|| array(json!({"type": "string"}), 0)), Means("none"),
         like ["missed-replacement"] => |tolerance| non_empty(&tolerance.known_defects);
-}
-
-/// Returns the names of the tolerated kinds, unless they are the default ones.
-fn unusual_kinds(tolerance: &Tolerance) -> Option<Vec<&'static str>> {
-    if tolerance.kinds == FaultKind::defaults() {
-        return None;
-    }
-    Some(kind_names(tolerance.kinds.iter().copied()))
 }
 
 fn non_zero(value: i64) -> Option<i64> {
     if value == 0 { None } else { Some(value) }
 }
 
-fn kind_names(kinds: impl Iterator<Item = FaultKind>) -> Vec<&'static str> {
-    kinds.map(FaultKind::name).collect()
+fn spellings_of_kinds() -> Vec<String> {
+    let spellings = |kind: FaultKind| ["", "+", "-"].map(|sign| format!("{sign}{}", kind.name()));
+    FaultKind::all().flat_map(spellings).collect()
 }
 
 keys! {

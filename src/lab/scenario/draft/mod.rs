@@ -149,6 +149,7 @@ pub(crate) struct Draft {
     pub title: String,
     pub seed: u64,
     pub duration: Option<Duration>,
+    pub gives_records: bool,
     /// The cluster without its configuration and defects, which each variant makes from `broker`.
     pub cluster: Cluster,
     pub broker: BrokerDraft,
@@ -193,7 +194,6 @@ pub(crate) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     let section = section.unwrap_or_else(|| Section::new(&nothing, "[cluster]", 0..0, root.file()));
     section.allow(&CLUSTER.names(), diagnostics);
     let (cluster, broker) = cluster(&section, diagnostics);
-    let tolerance = crate::tolerance::read(root, &cluster, diagnostics);
     let mirror = crate::mirror::read(root, &cluster, diagnostics);
 
     let before = diagnostics.len();
@@ -204,10 +204,11 @@ pub(crate) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
         title,
         seed,
         duration,
+        gives_records: false,
         cluster,
         broker,
         mirror,
-        tolerance,
+        tolerance: None,
         is_calm: root.boolean("calm", diagnostics).is_some_and(|calm| calm.value),
         topics: Vec::new(),
         topics_are_complete: true,
@@ -220,6 +221,7 @@ pub(crate) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     cluster::topics(root, &mut draft, diagnostics);
     workload::workloads(root, &mut draft, diagnostics);
     machines::read(root, &mut draft, diagnostics);
+    draft.tolerance = crate::tolerance::read(root, &draft, diagnostics);
     draft
 }
 

@@ -21,6 +21,7 @@ pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut
     let mut producers = 0_u64;
     let mut consumers = 0_u64;
     let sections = root.tables("workload", diagnostics);
+    draft.gives_records = sections.iter().any(|it| it.has("rate") && it.has("records"));
     for section in &sections {
         let Some(kind) = section.needed_text("kind", "produce", diagnostics) else {
             draft.workloads_are_complete = false;

@@ -28,6 +28,9 @@ pub enum FaultKind {
     Pause,
     LateMetadata,
     LostResponse,
+    /// One member of a group ends, and returns.
+    MemberCrash,
+    /// Any client ends, or all members of a group do.
     ClientCrash,
     LostDisk,
     Overload,
@@ -44,7 +47,8 @@ impl FaultKind {
         FaultKind::iter()
     }
 
-    /// The kinds of a `[tolerate]` without `kinds`: those that replication is meant to hide.
+    /// The kinds of a `[tolerate]` without `kinds`: those that replication and groups are meant to
+    /// hide.
     pub fn defaults() -> BTreeSet<FaultKind> {
         let unusual = [FaultKind::ClientCrash, FaultKind::LyingDisk, FaultKind::WrongClock];
         FaultKind::all().filter(|kind| !kind.is_of_operator() && !unusual.contains(kind)).collect()
@@ -55,7 +59,13 @@ impl FaultKind {
         let hits_client =
             matches!(fault.target, Some(Target::Client(_) | Target::Group(_) | Target::Mirror));
         if hits_client && STOPS.contains(&fault.action.name()) {
-            return Some(FaultKind::ClientCrash);
+            let returns = fault.duration.is_some() || fault.is_restart();
+            let is_of_member = returns && hits_one_member(fault, variant);
+            return Some(if is_of_member {
+                FaultKind::MemberCrash
+            } else {
+                FaultKind::ClientCrash
+            });
         }
 
         match &fault.action {
@@ -102,6 +112,7 @@ impl FaultKind {
             FaultKind::Pause => ["pause", "pauses"],
             FaultKind::LateMetadata => ["metadata delay", "metadata delays"],
             FaultKind::LostResponse => ["lost response", "lost responses"],
+            FaultKind::MemberCrash => ["crash of a member", "crashes of members"],
             FaultKind::ClientCrash => ["client crash", "client crashes"],
             FaultKind::LostDisk => ["dead disk", "dead disks"],
             FaultKind::Overload => ["overload", "overloads"],
@@ -115,6 +126,11 @@ impl FaultKind {
             }
         }
     }
+}
+
+fn hits_one_member(fault: &Fault, variant: &Variant) -> bool {
+    let Some(Target::Client(name)) = &fault.target else { return false };
+    variant.workloads.iter().any(|client| client.name == *name && client.membership().is_some())
 }
 
 fn kind_of_process_fault(action: &ProcessAction) -> Option<FaultKind> {

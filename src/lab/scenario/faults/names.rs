@@ -320,6 +320,18 @@ impl<'a> Names<'a> {
         } else {
             of
         };
+
+        // A member with an output may write each of its records any number of times.
+        let has_output = |workload: &WorkloadDraft| match &workload.kind {
+            Kind::Consume { membership, .. } => {
+                membership.iter().flat_map(|it| &it.output).any(|output| output.topic == topic)
+            }
+            Kind::Produce { .. } | Kind::Foreign(_) => false,
+        };
+        if self.draft.workloads.iter().any(has_output) {
+            return Ok(());
+        }
+
         let on_topic = self
             .draft
             .workloads

@@ -219,6 +219,11 @@ impl Fault {
         )
     }
 
+    /// Whether its processes end, and start again at once.
+    pub fn is_restart(&self) -> bool {
+        matches!(self.action, Action::Process(crate::ProcessAction::Restart { .. }))
+    }
+
     /// Returns a fault that comes from no file. `start` is the trigger and the delay after it.
     pub fn generated(
         start: (When, Duration),

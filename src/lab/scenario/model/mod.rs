@@ -30,6 +30,9 @@ pub struct Scenario {
     /// The time at which the workloads stop and everything heals. With `None`, that happens when
     /// the workloads are done and the last fault has ended.
     pub duration: Option<Duration>,
+    /// A producer with a rate has `records`, so its load has a size. Otherwise the rates stand for
+    /// a load that would continue.
+    pub gives_records: bool,
     pub seed: u64,
     /// The axes in their order. The first one varies slowest. `acks` is an axis unless every
     /// producer sets it.

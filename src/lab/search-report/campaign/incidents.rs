@@ -1,23 +1,18 @@
-//! The table of incidents against expectations, which is printed row by row, and what follows it.
+//! The incidents in the report of a campaign: their rows, their failures, and what follows them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use faultline_fuzz::incidents::{Case, Cell, IncidentResult, Row, Table};
-use faultline_fuzz::load::PACE;
-use faultline_report::{Language, Look, Metric, Verdict, count, list, wrap};
-use faultline_scenario::{Expectation, FaultKind, Tolerance, metric_info, render};
+use faultline_fuzz::incidents::{Case, IncidentResult, Row, Table};
+use faultline_fuzz::load::rate;
+use faultline_report::{Language, Metric, Verdict, count, list};
+use faultline_scenario::hardware::format_latency;
+use faultline_scenario::{FaultKind, Scenario, Tolerance, render};
 use itertools::Itertools as _;
 use serde::Serialize;
 
 use super::{FailureReport, Report};
 use crate::found;
-
-/// Most titles fit into so many columns.
-const TITLE_WIDTH: usize = 40;
-
-/// A mark and a time such as `✗ 156.3 s` fit into so many columns.
-const CELL_WIDTH: usize = 9;
 
 /// These kinds can keep clients waiting for as long as they last, whatever the settings are.
 const ENDLESS_WAITS: [(FaultKind, &str); 2] =
@@ -33,16 +28,6 @@ pub(super) struct IncidentReport {
     /// The report of its worst run, relative to that of the campaign.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
-}
-
-/// The texts of one table, for a page.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct TablePage {
-    variant: String,
-    heading: String,
-    /// The metric and the limit of each column.
-    columns: Vec<[String; 2]>,
-    footer: String,
 }
 
 /// The advice to exclude some kinds of fault.
@@ -62,15 +47,15 @@ pub struct WithRemedy {
 }
 
 impl WithRemedy {
-    pub fn of(table: &Table) -> WithRemedy {
-        let titles = |result| {
-            let rows = table.rows.iter().filter(|row| row.result == result);
-            rows.map(|row| row.title.say(Language::English)).collect()
+    pub fn of(tables: &[Table]) -> WithRemedy {
+        let all = IncidentReport::all(tables);
+        let labels = |result| {
+            all.iter().filter(|it| it.row.result == result).map(IncidentReport::label).collect()
         };
         WithRemedy {
-            failed: titles(IncidentResult::Failed),
-            not_reached: titles(IncidentResult::NotReached),
-            is_on_copy: table.rates().is_some(),
+            failed: labels(IncidentResult::Failed),
+            not_reached: labels(IncidentResult::NotReached),
+            is_on_copy: tables.iter().any(|table| table.rates().is_some()),
         }
     }
 
@@ -90,135 +75,6 @@ impl WithRemedy {
             text += &format!(" These were not reached: {}.", self.not_reached.join("; "));
         }
         text
-    }
-}
-
-/// Prints one table as its rows arrive.
-pub struct Printer {
-    heading: String,
-    /// The metric and the limit of each column.
-    columns: Vec<[String; 2]>,
-    look: Look,
-}
-
-impl Printer {
-    pub fn new(table: &Table, file: &str, tolerance: Option<&Tolerance>, look: Look) -> Printer {
-        let mut parts = vec![file.to_owned()];
-        if table.variant != "-" {
-            parts.push(table.variant.clone());
-        }
-        parts.extend(tolerance.map(ToString::to_string));
-
-        let mut heading = look.bold(&parts.join(", ")) + "\n";
-        if let Some([small, full]) = table.rates() {
-            heading += &format!("On a copy with {small:.0} of your {full:.0} records a second\n");
-        }
-
-        let column = |expected: &Expectation| [subject(expected), limit(expected)];
-        Printer { heading, columns: table.columns.iter().map(column).collect(), look }
-    }
-
-    pub(super) fn page(&self, table: &Table) -> TablePage {
-        TablePage {
-            variant: table.variant.clone(),
-            heading: self.heading.trim_end().replace('\n', ". "),
-            columns: self.columns.clone(),
-            footer: self.footer(table),
-        }
-    }
-
-    pub fn heading(&self) -> String {
-        let line = |title: &str, part: usize| {
-            self.line(title, self.columns.iter().map(|column| (column[part].clone(), "")))
-        };
-        format!("{}\n{}{}", self.heading, line("incident", 0), line("expected", 1))
-    }
-
-    pub fn row(&self, row: &Row) -> String {
-        let title = row.title.say(Language::English);
-        let remark = match row.result {
-            IncidentResult::Excluded => "excluded by [tolerate]",
-            IncidentResult::NotReached => "not reached",
-            IncidentResult::Passed | IncidentResult::Failed => {
-                return self.played_row(&title, row);
-            }
-        };
-        format!("  {title:<TITLE_WIDTH$}  {}\n", self.look.paint("2", remark))
-    }
-
-    fn played_row(&self, title: &str, row: &Row) -> String {
-        let cells = &row.expectations[..row.expectations.len().min(self.columns.len())];
-        let mut text = self.line(title, cells.iter().map(marked));
-
-        // A bug or a hang fails a run without a column.
-        if let Some(case) = row.cases.first()
-            && !cells.iter().any(Cell::has_failed)
-        {
-            let failure = format!("✗ {}", case.failure.signature);
-            text += &format!("    {}\n", self.look.paint("31", &failure));
-        }
-        text
-    }
-
-    /// Each cell has its text and its style.
-    fn line(&self, title: &str, cells: impl Iterator<Item = (String, &'static str)>) -> String {
-        let mut line = format!("  {title:<TITLE_WIDTH$}");
-        for ((text, style), [metric, limit]) in cells.zip(&self.columns) {
-            let width = CELL_WIDTH.max(metric.len()).max(limit.len());
-            line += &format!("  {}", self.look.paint(style, &format!("{text:>width$}")));
-        }
-        line.trim_end().to_owned() + "\n"
-    }
-
-    /// Says how the load was changed, and what that leaves unchecked.
-    pub fn footer(&self, table: &Table) -> String {
-        let long = table.long_fault().as_secs();
-        let mut sentences = vec![format!("Long faults last {long} s.")];
-        if table.is_paced {
-            sentences.push(format!("Producers without a rate send {PACE} records a second."));
-        }
-        if let Some(length) = table.extended_to {
-            let seconds = length.as_secs_f64().round();
-            sentences.push(format!("The load was extended to at most {seconds} s."));
-        }
-        if !table.unchecked.is_empty() {
-            let all = table.unchecked.iter().map(|it| format!("`{} {}`", subject(it), limit(it)));
-            let all = list(&all.collect_vec());
-            sentences.push(format!("Only random schedules keep your load, and check {all}."));
-        }
-        if let Some(first) = table.spared_clients().first() {
-            sentences.push(format!(
-                "Not tried: cutting off a client such as {}, because a long cut breaks your limits \
-                 under any setting. To try a short one, write a [[fault]].",
-                first.name
-            ));
-        }
-
-        let mut text = "\n".to_owned();
-        wrap(&mut text, &sentences.join(" "), "", self.look);
-        text + "\n"
-    }
-}
-
-fn subject(expected: &Expectation) -> String {
-    match expected.topic.as_ref().or(expected.group.as_ref()) {
-        Some(part) => format!("{} in {part}", expected.metric),
-        None => expected.metric.clone(),
-    }
-}
-
-fn limit(expected: &Expectation) -> String {
-    let known = metric_info(&expected.metric).expect("the reader knows every metric");
-    let limit = format!("{} {}", expected.compare, known.format_value(expected.value));
-    limit.trim_start_matches("== ").to_owned()
-}
-
-fn marked(cell: &Cell) -> (String, &'static str) {
-    match cell.passed {
-        Some(true) if cell.value == 0 => ("✓".to_owned(), "32"),
-        Some(true) => (format!("✓ {}", cell.text), "32"),
-        Some(false) => (format!("✗ {}", cell.text), "31"),
-        None => ("?".to_owned(), "33"),
     }
 }
 
@@ -283,6 +139,7 @@ impl FailureReport {
             is_new: None,
             incident: Some(row.title.name.name()),
             when: Some(label(row, &table.variant)),
+            conditions: conditions_of(&case.scenario, &table.own),
             values: values.collect(),
             seed: case.scenario.seed,
             seeds: Vec::new(),
@@ -312,6 +169,22 @@ impl FailureReport {
     }
 }
 
+/// Says how the links and the rate of a failed scenario differ from the user's `own`, as in "on
+/// slow links (20ms..60ms)". It is `None` if they do not.
+pub(super) fn conditions_of(failed: &Scenario, own: &Scenario) -> Option<String> {
+    let [failed, own] = [failed, own].map(|scenario| &scenario.variants[0]);
+    let mut parts = Vec::new();
+
+    let latency = failed.cluster.link.latency;
+    if latency != own.cluster.link.latency {
+        parts.push(format!("on slow links ({})", format_latency(latency)));
+    }
+    if rate(failed) < rate(own) {
+        parts.push(format!("with {:.0} of your {:.0} records a second", rate(failed), rate(own)));
+    }
+    if parts.is_empty() { None } else { Some(parts.join(" and ")) }
+}
+
 /// The scenario of a failed incident. Its name ends with `what`.
 fn file_of(case: &Case, own_file: &str, what: &str) -> found::File {
     let stem = Path::new(own_file).file_stem().unwrap_or_default().to_string_lossy();
@@ -324,7 +197,7 @@ fn file_of(case: &Case, own_file: &str, what: &str) -> found::File {
 }
 
 impl Report {
-    /// Gives each failed incident the report of a run that has failed at full size. `write` saves
+    /// Gives each failed incident the report of a run whose failure is certain. `write` saves
     /// a scenario and its report, and returns the path of that page.
     pub fn add_pages<E>(
         &mut self,
@@ -380,9 +253,8 @@ pub(super) fn exclusion(
         with_kind.any(|(_, broken)| metrics.iter().any(|name| broken.contains_key(*name)))
     };
     let involved = ENDLESS_WAITS.iter().filter(is_involved).collect_vec();
-    let is_kept = |kind: &&FaultKind| involved.iter().all(|(other, _)| other != *kind);
-    let kept = tolerance.kinds.iter().filter(is_kept).map(|kind| kind.name()).join(",");
-    if involved.is_empty() || kept.is_empty() {
+    let removed = involved.iter().map(|(kind, _)| format!("-{}", kind.name())).join(",");
+    if involved.is_empty() || involved.len() >= tolerance.kinds.len() {
         return None;
     }
 
@@ -393,5 +265,5 @@ pub(super) fn exclusion(
         list(&metrics.iter().map(|name| format!("`{name}`")).collect_vec()),
         list(&involved.iter().map(|(kind, _)| format!("`{}`", kind.name())).collect_vec()),
     );
-    Some(Exclusion { reason, set: format!("tolerate.kinds={kept}") })
+    Some(Exclusion { reason, set: format!("tolerate.kinds={removed}") })
 }

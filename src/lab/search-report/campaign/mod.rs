@@ -5,6 +5,7 @@ mod charts;
 mod incidents;
 mod modes;
 mod pairs;
+mod table;
 mod tested;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +24,11 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Serialize;
 
+pub use self::incidents::WithRemedy;
 use self::incidents::{Exclusion, IncidentReport};
-pub use self::incidents::{Printer, WithRemedy};
 use self::modes::ModeReport;
 use self::pairs::PairsReport;
+pub use self::table::Printer;
 use self::tested::TestedReport;
 use crate::found::{self, Origin};
 use faultline_fuzz::campaign::{CONFIRMATIONS_MAX, Campaign, Found, Known, Tally};
@@ -64,7 +66,7 @@ pub struct Report {
     #[serde(skip_serializing_if = "Option::is_none")]
     exclusion: Option<Exclusion>,
     #[serde(skip)]
-    tables: Vec<incidents::TablePage>,
+    tables: Vec<table::TablePage>,
     /// What a user's scenario was put through.
     #[serde(skip_serializing_if = "Option::is_none")]
     tested: Option<TestedReport>,
@@ -131,6 +133,9 @@ pub struct FailureReport {
     when: Option<String>,
     #[serde(skip)]
     values: Vec<String>,
+    /// How its links and its rate differ from those of the user's scenario, if they do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conditions: Option<String>,
     /// The lowest seed that fails this way.
     seed: u64,
     /// The lowest ten seeds that fail this way.
@@ -232,9 +237,11 @@ impl KnownReport {
 
 impl FailureReport {
     pub fn of(found: &Found, campaign: &Campaign) -> FailureReport {
-        let scenario = campaign.scenario(found.seed());
+        let scenario = campaign.deciding(found.seed());
         let faults = scenario.variants[0].faults.len();
+        let own = campaign.own.as_ref().map(|own| own.variant_of(found.seed()));
         FailureReport {
+            conditions: own.and_then(|own| incidents::conditions_of(&scenario, &own)),
             signature: found.failure.signature.to_string(),
             is_new: None,
             incident: None,
@@ -296,14 +303,14 @@ impl FailureReport {
             if let Some(when) = &self.when {
                 let what =
                     if self.values.is_empty() { &self.signature } else { &list(&self.values) };
-                wrap(text, &format!("When {when}: {what}"), "", look);
+                wrap(text, &format!("When {when}{}: {what}", self.conditions()), "", look);
                 let run = |file: &String| page::run_command(file, self.has_commands);
                 let command = self.scenario.as_ref().map_or(self.command.clone(), run);
                 let _ = writeln!(text, "{} {command}", look.bold("Reproduce:"));
                 return;
             }
             for (rule, detail) in &self.broken {
-                wrap(text, &format!("{rule}: {detail}"), "", look);
+                wrap(text, &format!("{rule}{}: {detail}", self.conditions()), "", look);
             }
             let _ = writeln!(text, "{} {}", look.bold("Reproduce:"), self.command);
             if let Some(file) = &self.scenario {
@@ -313,7 +320,7 @@ impl FailureReport {
             return;
         };
 
-        let _ = writeln!(text, "{}", self.origin());
+        wrap(text, &self.origin(), "", look);
 
         let answer = Answer::of(std::slice::from_ref(run), look.language);
         text.extend(["\n", &answer.first_part(look), &answer.second_part(look)]);
@@ -332,16 +339,25 @@ impl FailureReport {
         }
     }
 
+    /// Its conditions after a comma, or nothing.
+    fn conditions(&self) -> String {
+        self.conditions.as_ref().map_or_else(String::new, |conditions| format!(", {conditions}"))
+    }
+
     fn origin(&self) -> String {
         if let Some(when) = &self.when {
-            return format!("When {when}:");
+            return format!("When {when}{}:", self.conditions());
         }
 
         let before = count(self.faults_before as u64, "fault");
         let after = self.faults_after;
         let is_certified = self.certificate == Some("complete") && after > 1;
         let needed = if is_certified { ", and each is needed" } else { "" };
-        format!("Seed {} was shrunk from {before} to {after}{needed}.", self.seed)
+        let shrunk = format!("Seed {} was shrunk from {before} to {after}{needed}.", self.seed);
+        match &self.conditions {
+            Some(conditions) => format!("{shrunk} It runs {conditions}."),
+            None => shrunk,
+        }
     }
 
     fn text(&self) -> String {
@@ -417,7 +433,7 @@ impl Report {
         }
 
         let file = campaign.own.as_ref().map_or("", |own| &own.file);
-        let page = |table: &Table| Printer::new(table, file, tolerance, LOOK).page(table);
+        let page = |table: &Table| Printer::new(table, file, LOOK).page(table);
 
         let known = |(name, &known): (&String, &Known)| {
             let accepted = own.as_ref().is_some_and(|own| is_accepted(&own.variants[0], name));

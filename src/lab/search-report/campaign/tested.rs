@@ -4,16 +4,18 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use faultline_fuzz::campaign::{Campaign, Tally};
+use faultline_fuzz::conditions::largest_random_load;
 use faultline_fuzz::incidents::Table;
-use faultline_fuzz::load::{end_of_load, long_fault};
+use faultline_fuzz::lengths::Lengths;
+use faultline_fuzz::load::end_of_load;
 use faultline_fuzz::tested::{Tested, Worst};
-use faultline_report::count;
+use faultline_report::{count, list};
 use faultline_scenario::{FaultKind, Scenario, format_duration};
 use itertools::Itertools as _;
 use serde::Serialize;
 
 const NO_INCIDENTS: &str = "No named incident was played. Incidents need simulated clients in one \
-    cluster, and an expectation that also holds under a longer load, such as `lost = 0`.";
+    cluster.";
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct TestedReport {
@@ -36,25 +38,37 @@ impl TestedReport {
     pub fn of(campaign: &Campaign, tally: &Tally, tables: &[Table]) -> TestedReport {
         let user = campaign.own.as_ref().expect("it has one");
         let own = &user.scenario().expect("the campaign has run it");
-        let searched = &user.searched()[0];
         let tolerance = own.variants[0].tolerance.as_ref();
 
         let mut all_notes = Vec::new();
-        if tolerance.is_some() {
-            all_notes = notes(own, searched);
+        if tolerance.is_some()
+            && let Some(searched) = largest_random_load(&user.variants()[0])
+        {
+            all_notes = notes(own, &searched);
         }
         if tables.is_empty() && campaign.defects.is_empty() && !campaign.lacks_expectations() {
             all_notes.push(NO_INCIDENTS.to_owned());
         }
 
         let with_incidents = Tested::sum(tally.tested.as_ref(), tables);
+        for table in tables {
+            let names = table.never_judged().iter().map(|name| format!("`{name}`")).collect_vec();
+            if !names.is_empty() {
+                all_notes.push(format!("No incident could judge {}.", list(&names)));
+            }
+        }
+
+        let mut untried_kinds =
+            tolerance.map_or_else(Vec::new, |it| with_incidents.untried_kinds(it));
+        if own.variants[0].workloads.iter().all(|client| client.membership().is_none()) {
+            untried_kinds.retain(|kind| *kind != FaultKind::MemberCrash);
+        }
         TestedReport {
             budget: tolerance
                 .filter(|tolerance| tolerance.racks.is_some())
                 .map(ToString::to_string),
             tested: tally.tested.clone().unwrap_or_default(),
-            untried_kinds: tolerance
-                .map_or_else(Vec::new, |tolerance| with_incidents.untried_kinds(tolerance)),
+            untried_kinds,
             fewest_copies: tables.iter().filter_map(|table| table.fewest_copies).min(),
             is_on_copy: campaign.has_copy() || tables.iter().any(|table| table.rates().is_some()),
             notes: all_notes,
@@ -96,7 +110,7 @@ impl TestedReport {
         }
         if self.is_on_copy {
             let text =
-                "This pass is about a small copy. Harm that needs your full load can be missing.";
+                "These runs were on a small copy. Harm that needs your full load can be missing.";
             rows.push(("Note", text.to_owned()));
         }
 
@@ -124,9 +138,12 @@ fn notes(own: &Scenario, searched: &Scenario) -> Vec<String> {
 
     let seconds = |time: Duration| format_duration(Duration::from_secs(time.as_secs()));
     let load = end_of_load(searched);
-    let needed = long_fault(variant);
+    let needed = Lengths::of(variant).servers;
     if load > end_of_load(own) {
-        notes.push(format!("Random schedules ran with the load extended to {}.", seconds(load)));
+        notes.push(format!(
+            "Random schedules ran with the load extended to at most {}.",
+            seconds(load)
+        ));
     } else if load < needed {
         notes.push(format!(
             "Random faults after {} may meet no new write, but it takes {} to outlast every \

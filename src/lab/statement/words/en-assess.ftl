@@ -650,23 +650,26 @@ durability-prefer-elr = Plain outages need no flushing. Prefer ELR.
 durability-remains-duplicates = Retries can duplicate them.
 durability-remains-defect = A rare defect (*) can also lose records.
 durability-remains-longer = Your limits held in incidents of up to {$load} s. Longer or repeated ones can exceed them.
-durability-remains-unchecked = Not checked, because the report sends its own records: {$names}.
-durability-none-met = No setting that was tried met the expectations. More replicas, and another placement or release, were not tried.
+durability-left-to-fuzz = This report asks only about records. `faultline fuzz {$file}` checks {$names} too.
+durability-none-met = No setting that was tried met your limits on records. More replicas, and another placement or release, were not tried.
 durability-flush-untried = Flushing is no candidate, because it only saves records that a power loss destroys.
 durability-keeps-records = {$setting} keeps the records in every incident.
 durability-keeps-no-records = Even with flushing, some incident loses records.
 durability-limit-remains = It misses the limit on `{$name}` when {$when}.
-durability-on-copy = The incidents ran on a copy with {$small} of your {$rate} records a second. Only a failure under "Tried" was confirmed at full size.
+durability-on-copy = The incidents ran on a copy with {$small} of your {$rate} records a second. The amounts are those of the copy.
 durability-own-title = Which incidents does each setting survive?
 durability-own-incident = incident
 durability-own-column =
+    .as-written = yours
     .acks-0 = acks=0
     .acks-1 = acks=1
     .acks-all = all
     .min-isr-2 = + ISR 2
     .flush = + flush
 durability-own-separator = ;{" "}
-durability-own-lost = lost
+durability-own-lost = {$count} lost
+durability-own-duplicated = {$count} twice
+durability-own-signs = −: records lost. +: records duplicated, if none is lost.
 durability-own-excluded = Your `[tolerate]` excludes: {$names}.
 durability-none-known = It is not known which setting is enough.
 durability-none-bears = No setting is recommended. This needs {$setting}, which {$is_known ->
@@ -720,6 +723,10 @@ durability-trial-met = {$count ->
     [1] {$setting} survived 1 schedule. To try more:
    *[other] {$setting} survived {$count} schedules. To try more:
     } `faultline fuzz {$file}`
+durability-trial-as-written = Your file as it is {$is_known ->
+    [true] survived {$count} schedules.
+   *[false] could not be judged. Try `faultline fuzz`.
+    }
 durability-trial-failed = {$setting} fails{$when ->
     [null] {""}
    *[other] {" "}when {$when}
@@ -757,6 +764,7 @@ durability-short-column =
     .dead-disks = 2 disks
 durability-columns = Load: {$rate} records/s. ELR: eligible leader replicas. Last one: the leader loses power while its followers are away.
 durability-settings =
+    .as-written = Your file as it is
     .acks-0 = acks=0
     .acks-1 = acks=1
     .acks-all = acks=all with min.insync.replicas=1
@@ -887,8 +895,8 @@ durability-unfinished = {$count ->
    *[other] {$count} runs did not finish, and do not count.
     }
 durability-own-columns = All: acks=all with min.insync.replicas=1. ISR 2: min.insync.replicas=2.
-durability-own-legend = ✓: these runs met all expectations, which promises nothing with acks=0 or 1. Lost: too many records are lost. ✗: another expectation fails.
-    ?: the incident did not come about, or its run could not be judged. –: it cannot happen with that setting.
+durability-own-legend = A cell has its worst run, which may be on slow links. ✓: no record was lost or duplicated, which promises nothing with acks=0 or 1.
+    ?: the incident did not come about, or its run could not be judged. n/a: it cannot happen with that setting.
 durability-own-failure = {$setting} fails when {$when}. {$found}
 durability-copy = Copy
 durability-close = Close
@@ -914,7 +922,7 @@ durability-card-tag = {$is_own ->
 durability-card-choice =
     .one-zone = Loses nothing when one broker or one zone fails*
     .one-zone-without-elr = Loses nothing when one zone fails and keeps its disks*
-    .yours = Met your expectations in all that was tried
+    .yours = Kept your records in all that was tried
 # A bar ends a line.
 durability-card-properties = # Producer | acks={$is_all ->
     [true] all
@@ -999,7 +1007,9 @@ durability-load-trust = These curves were not run on Kafka, and by default the m
 
 # The incidents of `faultline fuzz` and `faultline durability`. Each title also completes "when …".
 incident-title = {$incident ->
+    [own-faults] your own faults happen
     [no-fault] no fault happens
+    [slow-broker] a broker is slow
     [leader-crash] a leader crashes
     [lost-response] a response is lost
     [split-network] {incident-unit} {incident-is} cut off
@@ -1015,8 +1025,12 @@ incident-title = {$incident ->
         [crash] stay{incident-s} down
        *[other] {incident-verb}
         }
-    [client-crash] a client crashes
+    [client-crash] {$struck_by ->
+        [member-crash] a member crashes
+       *[other] a client crashes
+        }
     [client-freeze] a client freezes
+    [client-cut] a producer is cut off
     [rolling-restart] the brokers restart in turn
    *[other] {incident-unit} {incident-verb}
     }

@@ -532,7 +532,6 @@ too-rare-to-test = Only {$recurs} of {$seeds} seeds show this, too few to test a
 needs = Needs
 also = Also
 next = Next
-risk = Risk
 note-label = Note:{" "}
 assumed-note = assumed: {$text}
 status =
@@ -599,7 +598,15 @@ closest-seed = {$has_failed ->
     [true] At worst, {row-failure}. To see why, run `{$command}`.
    *[false] At worst, {row-value}.
     }
-allowed-modes = These settings still allow: {$modes}.
+on-slow-links = On slow links ({$latency}){$is_on_copy ->
+    [true] {" "}and a thinner load
+   *[false] {""}
+    }
+harmless-slow-links = {on-slow-links}, no record was harmed on {$tried ->
+    [1] 1 seed
+   *[other] {$tried} seeds
+    }.
+harmful-slow-links = {on-slow-links}, {harmful-seeds}
 metric-sentence = {$metric ->
     [sent] Producers sent {records}
     [acked] {$amount} sends were acknowledged

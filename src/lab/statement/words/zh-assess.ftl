@@ -579,23 +579,26 @@ durability-prefer-elr = 单纯的可用区宕机不需要刷盘，建议优先�
 durability-remains-duplicates = 重试可能造成重复。
 durability-remains-defect = 罕见的缺陷（*）也会丢消息。
 durability-remains-longer = 在最长 {$load} 秒的事故中没有超出你的限值，更久或反复的故障仍可能超出。
-durability-remains-unchecked = 报告自行决定发送多少消息，因此没有检查：{$names}。
-durability-none-met = 试过的配置都不满足预期。没有尝试更多副本、其他放置方式或版本。
+durability-left-to-fuzz = 本报告只关心消息本身。`faultline fuzz {$file}` 还会检查 {$names}。
+durability-none-met = 试过的配置都不满足你对消息的限值。没有尝试更多副本、其他放置方式或版本。
 durability-flush-untried = 刷盘只能保住因断电而丢失的消息，所以不作考虑。
 durability-keeps-records = {$setting} 在所有事故中都保住了消息。
 durability-keeps-no-records = 即使刷盘，也有事故会丢消息。
 durability-limit-remains = 但在“{$when}”时不满足 `{$name}` 的限值。
-durability-on-copy = 事故在缩小的副本上运行，每秒 {$small} 条消息，而你的负载是每秒 {$rate} 条。只有列出命令的失败在完整负载下得到了确认。
+durability-on-copy = 事故在缩小的副本上运行，每秒 {$small} 条消息，而你的负载是每秒 {$rate} 条。表中的数量来自这个副本。
 durability-own-title = 每种配置能扛住哪些事故？
 durability-own-incident = 事故
 durability-own-column =
+    .as-written = 你的
     .acks-0 = acks=0
     .acks-1 = acks=1
     .acks-all = all
     .min-isr-2 = + ISR 2
     .flush = + 刷盘
 durability-own-separator = ；
-durability-own-lost = 丢失
+durability-own-lost = 丢失 {$count}
+durability-own-duplicated = 重复 {$count}
+durability-own-signs = −：丢失的消息数。+：没有丢失时，重复的消息数。
 durability-own-excluded = 你的 `[tolerate]` 排除了：{$names}。
 durability-none-known = 无法确定哪种配置够用。
 durability-none-bears = 没有可推荐的配置。这需要 {$setting}，但它{$is_known ->
@@ -636,6 +639,10 @@ durability-trial-met = {$count ->
     [0] {$setting} 不作任何保证。查看它会丢什么：
    *[other] {$setting} 扛住了 {$count} 个故障序列。继续测试：
     }`faultline fuzz {$file}`
+durability-trial-as-written = 你现在的配置{$is_known ->
+    [true] 扛住了 {$count} 个故障序列。
+   *[false] 无法判定。请试试 `faultline fuzz`。
+    }
 durability-trial-failed = {$setting} 未通过{$when ->
     [null] {""}
    *[other] ：{$when}
@@ -673,6 +680,7 @@ durability-short-column =
     .dead-disks = 两块坏盘
 durability-columns = 负载为每秒 {$rate} 条。仅剩：Follower 都不在时 Leader 断电。
 durability-settings =
+    .as-written = 你现在的配置
     .acks-0 = acks=0
     .acks-1 = acks=1
     .acks-all = acks=all 加 min.insync.replicas=1
@@ -773,7 +781,7 @@ durability-inversion = {$safer} 看起来比 {$other} 更差。原因未知，�
 durability-bug = 这个版本的一个 bug 在 {$cell} 中丢了消息。
 durability-unfinished = {$count} 次运行没有结束，未计入。
 durability-own-columns = all 指 acks=all 且 min.insync.replicas=1。ISR 2 指 min.insync.replicas=2。
-durability-own-legend = ✓：这几次运行满足全部预期；acks=0 或 1 时这不是保证。丢失：丢失的消息过多。✗：另有预期未满足。?：事故没有发生，或这次运行无法判定。–：该配置下不可能发生。
+durability-own-legend = 每格是最差的一次运行，可能是在慢速链路上。✓：没有消息丢失或重复；acks=0 或 1 时这不是保证。?：事故没有发生，或这次运行无法判定。n/a：该配置下不可能发生。
 durability-own-failure = {$setting} 在{$when}时未通过。{$found}
 durability-copy = 复制
 durability-close = 关闭
@@ -799,7 +807,7 @@ durability-card-tag = {$is_own ->
 durability-card-choice =
     .one-zone = 一个 Broker 或一个可用区故障时不丢消息*
     .one-zone-without-elr = 一个可用区故障而磁盘完好时不丢消息*
-    .yours = 在所有试验中都满足你的预期
+    .yours = 在所有试验中都保住了你的消息
 durability-card-properties = # 生产者 | acks={$is_all ->
     [true] all
    *[false] 1
@@ -876,7 +884,9 @@ durability-load-trust = 这些曲线没有在真实 Kafka 上运行过，而且�
 
 # `faultline fuzz` 和 `faultline durability` 的事故。
 incident-title = {$incident ->
+    [own-faults] 发生文件中的故障
     [no-fault] 没有故障
+    [slow-broker] 一个 Broker 变慢
     [leader-crash] Leader 崩溃
     [lost-response] 一个响应丢失
     [split-network] {incident-unit}网络断开
@@ -892,7 +902,11 @@ incident-title = {$incident ->
         [crash] 长时间宕机
        *[other] {incident-verb}
         }
-    [client-crash] 客户端崩溃
+    [client-crash] {$struck_by ->
+        [member-crash] 一个组成员崩溃
+       *[other] 客户端崩溃
+        }
+    [client-cut] 生产者网络断开
     [client-freeze] 客户端卡住
     [rolling-restart] Broker 滚动重启
    *[other] {incident-unit}{incident-verb}

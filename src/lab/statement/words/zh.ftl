@@ -537,7 +537,6 @@ metric-sentence = {$variant ->
    *[other] 本次运行的 `{$metric}` 为 {$amount}
     }{expectation-place}。
 next = 下一步
-risk = 风险
 note-label = 注意：
 assumed-note = 假设：{$text}
 status =
@@ -596,7 +595,12 @@ closest-seed = {$has_failed ->
     [true] 最差时 {row-failure}。运行 `{$command}` 查看原因。
    *[false] 最差时 {row-value}。
     }
-allowed-modes = 当前配置下仍可能发生：{$modes}。
+on-slow-links = 在慢速链路（{$latency}）{$is_on_copy ->
+    [true] 和较小的负载下
+   *[false] 上
+    }
+harmless-slow-links = {on-slow-links}，{$tried} 个种子都没有损害消息。
+harmful-slow-links = {on-slow-links}，{harmful-seeds}
 also = 另外
 open = 未试
 known-defect = {$name}（Kafka 的已知缺陷）

@@ -1,0 +1,254 @@
+//! Decides how long the long faults of a search last.
+//!
+//! Some harm begins only when a timer has run out, such as a session or the retention of a topic.
+//! So a long fault outlasts the timers of the machine that it hits, with the file's own values. A
+//! limit of `[expect]` can make it longer, and never shorter.
+
+use std::time::Duration;
+
+use faultline_scenario::{
+    Expectation, Fault, OnSendError, Reduction, Timeouts, Topic, Variant, Workload,
+};
+use faultline_verdict::Metric;
+
+use crate::conditions::{holds_for_any_length, is_upper_limit};
+use crate::load::{rate, rate_of};
+
+/// No fault is prolonged beyond this, because each run would take seconds.
+pub const LENGTH_MAX: Duration = Duration::from_secs(20 * 60);
+
+/// The length of a long fault, by the machines that it hits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Lengths {
+    pub servers: Duration,
+    pub consumers: Duration,
+    pub producers: Duration,
+}
+
+/// A setting after whose time Kafka or a client acts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Timer {
+    pub setting: &'static str,
+    /// The time until it has surely acted, which includes the interval of its check.
+    pub after: Duration,
+    subject: Subject,
+}
+
+/// The machine whose absence lets a timer run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Subject {
+    Any,
+    Consumer,
+    Producer,
+}
+
+impl Lengths {
+    pub fn of(variant: &Variant) -> Lengths {
+        let Timeouts { long, recovery, .. } = Timeouts::of(variant);
+        let timers = timers(variant);
+        let outlasting = |subject| {
+            let own = timers.iter().filter(|timer| timer.subject == subject);
+            let lengths = own.map(|timer| timer.after.saturating_add(recovery));
+            lengths.filter(|length| *length <= LENGTH_MAX).max().unwrap_or_default()
+        };
+
+        // A harm may begin only when a timeout has passed, so these times come on top.
+        let limits = variant.expect.iter().map(|limit| time_to_break(limit, variant));
+        let resending = variant.producers().filter(|it| it.1.on_error == OnSendError::Resend);
+        let times = limits.chain(resending.map(|(.., config)| config.delivery_timeout));
+        let further = times.filter(|time| *time < LENGTH_MAX).max().unwrap_or_default();
+        let servers = (long + further).max(outlasting(Subject::Any)).min(LENGTH_MAX);
+
+        let away = variant.tolerance.as_ref().and_then(|tolerance| tolerance.clients_away);
+        let of_client = |subject| away.unwrap_or(whole_seconds(servers.max(outlasting(subject))));
+        Lengths {
+            servers: whole_seconds(servers),
+            consumers: of_client(Subject::Consumer),
+            producers: of_client(Subject::Producer),
+        }
+    }
+
+    /// The lengths that the settings alone ask for.
+    pub fn without_limits(variant: &Variant) -> Lengths {
+        Lengths::of(&Variant { expect: Vec::new(), ..variant.clone() })
+    }
+
+    pub fn longest(self) -> Duration {
+        self.servers.max(self.consumers).max(self.producers)
+    }
+
+    /// Raises the length that a fault stands for to that of this fault.
+    pub(crate) fn include(&mut self, fault: &Fault, variant: &Variant) {
+        let own = match fault.held_clients(variant).first() {
+            None => &mut self.servers,
+            Some(client) if client.load().is_some() => &mut self.producers,
+            Some(_) => &mut self.consumers,
+        };
+        *own = fault.duration.unwrap_or_default().max(*own);
+    }
+
+    /// The timers that faults of these lengths do not outlast. Each setting comes once, with its
+    /// shortest such time.
+    pub fn not_outlasted(self, variant: &Variant) -> Vec<Timer> {
+        let mut left = timers(variant);
+        left.retain(|timer| match timer.subject {
+            Subject::Any => timer.after >= self.longest(),
+            Subject::Consumer => timer.after >= self.consumers,
+            Subject::Producer => timer.after >= self.producers,
+        });
+
+        left.sort_by_key(|timer| (timer.setting, timer.after));
+        left.dedup_by_key(|timer| timer.setting);
+        left.sort_by_key(|timer| timer.after);
+        left
+    }
+}
+
+fn whole_seconds(time: Duration) -> Duration {
+    Duration::from_secs(time.as_secs_f64().ceil() as u64)
+}
+
+fn timers(variant: &Variant) -> Vec<Timer> {
+    let mut all = Vec::new();
+    let mut add = |subject, setting, after| all.push(Timer { setting, after, subject });
+    for (setting, timeout) in Timeouts::named(variant) {
+        add(Subject::Any, setting, timeout);
+    }
+
+    let brokers = &variant.cluster.config;
+    for (_, _, config) in variant.producers().filter(|(_, load, _)| !load.is_past) {
+        add(Subject::Producer, "delivery.timeout.ms", config.delivery_timeout);
+        if config.enable_idempotence {
+            let check = brokers.producer_id_expiration_check_interval;
+            let after = brokers.producer_id_expiration + check;
+            add(Subject::Producer, "producer.id.expiration.ms", after);
+        }
+        if !config.transactional_id.is_empty() {
+            let after =
+                brokers.transactions.id_expiration + brokers.transactions.expiration_interval;
+            add(Subject::Producer, "transactional.id.expiration.ms", after);
+        }
+    }
+
+    for member in variant.workloads.iter().filter(|client| client.membership().is_some()) {
+        let config = member.consumer_config().expect("a member is a consumer");
+        add(Subject::Consumer, "max.poll.interval.ms", config.max_poll_interval);
+
+        let groups = &brokers.groups;
+        let kept = Duration::from_secs(60 * u64::from(groups.offsets_retention_minutes));
+        let after = kept + config.session_timeout + groups.offsets_retention_check_interval;
+        add(Subject::Consumer, "offsets.retention.minutes", after);
+
+        for topic in variant.topics.iter().filter(|topic| member.has_topic(&topic.name)) {
+            for (setting, after) in retention(topic, variant) {
+                add(Subject::Consumer, setting, after);
+            }
+        }
+    }
+    all
+}
+
+/// The age at which each limit of a topic's retention has surely deleted a record. Kafka deletes
+/// only whole segments, and only when it checks (`UnifiedLog.deleteOldSegments`).
+fn retention(topic: &Topic, variant: &Variant) -> Vec<(&'static str, Duration)> {
+    let log = topic.effective_config(&variant.cluster.config).log;
+    if !log.cleanup_policy.deletes() {
+        return Vec::new();
+    }
+
+    let bytes_per_second = |producer: &Workload| {
+        Some(rate_of(producer)?.records_per_second() * producer.load()?.value_bytes as f64)
+    };
+    let producers = variant.workloads.iter().filter(|client| client.has_topic(&topic.name));
+    let of_partition =
+        producers.filter_map(bytes_per_second).sum::<f64>() / topic.partitions as f64;
+    let time_for = |bytes: u64| Duration::try_from_secs_f64(bytes as f64 / of_partition).ok();
+
+    let by_age = Duration::from_millis(log.segment_ms);
+    let roll = time_for(log.segment_bytes).map_or(by_age, |by_size| by_size.min(by_age));
+    let delay = roll.saturating_add(variant.cluster.config.log_retention_check_interval);
+
+    let by_time = u64::try_from(log.retention_ms).ok().map(Duration::from_millis);
+    let by_size = u64::try_from(log.retention_bytes).ok().and_then(time_for);
+    let mut limits = Vec::new();
+    limits.extend(by_time.map(|age| ("retention.ms", age.saturating_add(delay))));
+    limits.extend(by_size.map(|age| ("retention.bytes", age.saturating_add(delay))));
+    limits
+}
+
+/// The time that a standstill needs to exceed a limit.
+fn time_to_break(limit: &Expectation, variant: &Variant) -> Duration {
+    if !holds_for_any_length(limit) {
+        return Duration::ZERO;
+    }
+
+    let metric = limit.metric.parse::<Metric>().ok();
+    if metric.is_some_and(Metric::is_time) {
+        return Duration::from_millis(limit.value);
+    }
+
+    let mut time = Duration::ZERO;
+    if metric == Some(Metric::Failed) {
+        let timeouts = variant.producers().map(|(.., config)| config.delivery_timeout);
+        time = timeouts.filter(|timeout| *timeout < LENGTH_MAX).max().unwrap_or_default();
+    }
+
+    let rate = rate(variant);
+    if is_upper_limit(limit) && Reduction::scales(&limit.metric) && rate > 0.0 {
+        // A fault may hit only the partitions of one leader.
+        let partitions = variant.topics.iter().map(|topic| topic.partitions as u32).sum::<u32>();
+        let leaders = f64::from(partitions.min(variant.cluster.brokers));
+        let seconds = limit.value as f64 * leaders / rate;
+        time += Duration::from_secs_f64(seconds.min(LENGTH_MAX.as_secs_f64() / 2.0));
+    }
+    time
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SERVICE: &str = "# A service.
+        duration = '12s'
+        topic = [{ name = 't', replication-factor = 3, config = {} }]
+        workload = [
+          { kind = 'produce', topic = 't', rate = 50, value-bytes = 1000, acks = 'all' },
+          { kind = 'consume', topic = 't', group = 'g', config = {} },
+        ]
+        tolerate = { machines = 1 }
+        expect.'*' = { lost = 0 }";
+
+    fn variant(old: &str, new: &str) -> Variant {
+        faultline_scenario::parse("", "", &SERVICE.replace(old, new)).unwrap().variants.remove(0)
+    }
+
+    fn seconds(old: &str, new: &str) -> [u64; 3] {
+        let Lengths { servers, consumers, producers } = Lengths::of(&variant(old, new));
+        [servers, consumers, producers].map(|length| length.as_secs())
+    }
+
+    #[test]
+    fn a_long_fault_outlasts_each_kind_of_limit() {
+        assert_eq!(seconds("", ""), [75, 318, 138]);
+        assert_eq!(seconds("lost = 0", "failed = 0"), [195, 318, 195]);
+        assert_eq!(seconds("lost = 0", "write-outage = '< 5m'"), [375; 3]);
+    }
+
+    #[test]
+    fn a_consumer_is_away_until_retention_has_run() {
+        let small = "3, config = { 'retention.bytes' = 2000000, 'segment.bytes' = 2000000 }";
+        assert_eq!(seconds("3, config = {}", small)[1], 40 + 40 + 300 + 18);
+    }
+
+    #[test]
+    fn a_timer_that_no_fault_outlasts_is_named() {
+        let is_named = |old, new| {
+            let variant = variant(old, new);
+            let left = Lengths::of(&variant).not_outlasted(&variant);
+            left.iter().any(|timer| timer.setting == "max.poll.interval.ms")
+        };
+        assert!(!is_named("", ""));
+        assert!(is_named("machines = 1", "machines = 1, clients-away = '1m'"));
+        assert!(is_named("'g', config = {}", "'g', config = { 'max.poll.interval.ms' = 1800000 }"));
+    }
+}
