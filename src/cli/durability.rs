@@ -35,7 +35,7 @@ Exit codes:
   0  the report is written
   1  it is written too, and the scenario's own settings lose records within its [tolerate]
   2  wrong usage, or a bad file
-  3  runs could not finish, or Ctrl-C has ended them")]
+  3  runs could not finish or be judged, or Ctrl-C has ended them")]
 pub struct DurabilityArgs {
     #[command(flatten)]
     cluster: ClusterFiles,
@@ -161,9 +161,7 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
         return Ok(Exit::Unexpected);
     }
 
-    let mut trials = results.choices.iter().flat_map(|choice| choice.all_trials());
-    let is_judged = trials.all(|trial| trial.unjudged == 0 || trial.breach.is_some());
-    Ok(if is_judged && results.cells.iter().all(|cell| cell.unfinished == 0) {
+    Ok(if results.is_judged() && results.cells.iter().all(|cell| cell.unfinished == 0) {
         Exit::AsExpected
     } else {
         Exit::Broken

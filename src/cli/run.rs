@@ -630,7 +630,8 @@ impl<'a> Writer<'a> {
                 report.further_seeds = try_further_seeds(scenario, variant, &report, resources());
             }
             if report.further_seeds.as_ref().is_none_or(|further| further.harms.is_empty()) {
-                report.slow_links = try_slow_links(scenario, variant, &report, resources());
+                let file = (scenario, self.text.as_deref().expect("only a file awaits seeds"));
+                report.slow_links = try_slow_links(file, variant, &report, resources());
             }
             lock(&self.collected[0]).reports.insert(index, report);
         }

@@ -1,46 +1,20 @@
 //! Makes scenarios without a file. Each part writes the keys of its table in a scenario file.
 
-use std::fmt::{self, Display};
+use std::fmt::Display;
 use std::time::Duration;
 
-use faultline_scenario::format_duration;
+use faultline_fuzz::load::end_of_load;
+use toml_edit::DocumentMut;
 
-use crate::{Cluster, Error, Fault, Scenario, Tolerate};
+use crate::keys::Keys;
+use crate::{Cluster, Error, Expect, Fault, Scenario, Tolerate};
 
-/// The keys of one table, and those of its `config`. The last value of a key counts.
-#[derive(Clone, Default)]
-pub(crate) struct Keys(Vec<(String, String)>);
+/// Without a duration, a producer without `records` sends for this long. That is more than the
+/// session of a member, and than the timeout of a request.
+const DURATION: Duration = Duration::from_secs(60);
 
-impl Keys {
-    pub(crate) fn with(mut self, key: &str, value: impl Display) -> Keys {
-        self.0.retain(|(known, _)| known != key);
-        self.0.push((key.to_owned(), value.to_string()));
-        self
-    }
-
-    pub(crate) fn text(self, key: &str, value: &str) -> Keys {
-        self.with(key, format_args!("{value:?}"))
-    }
-
-    fn time(self, key: &str, value: Duration) -> Keys {
-        self.text(key, &format_duration(value))
-    }
-
-    pub(crate) fn config(self, key: &str, value: impl Display) -> Keys {
-        self.text(&format!("config.{key:?}"), &value.to_string())
-    }
-
-    fn lines(&self) -> Vec<String> {
-        self.0.iter().map(|(key, value)| format!("{key} = {value}")).collect()
-    }
-}
-
-/// One line, because proptest prints the parts of a failing input.
-impl fmt::Debug for Keys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.lines().join(", "))
-    }
-}
+/// It also sends for this long after the last fault or end of a member.
+const AFTER_FAULTS: Duration = Duration::from_secs(20);
 
 /// A topic. It has one partition with three replicas, unless you say otherwise.
 #[derive(Clone, Debug)]
@@ -50,7 +24,7 @@ pub struct Topic(Keys);
 impl Topic {
     /// A topic with this name.
     pub fn new(name: &str) -> Topic {
-        Topic(Keys::default().text("name", name)).replicas(3)
+        Topic(Keys::default().text("name", name)).replication_factor(3)
     }
 
     /// Sets the number of partitions.
@@ -59,7 +33,7 @@ impl Topic {
     }
 
     /// Sets the replication factor.
-    pub fn replicas(self, count: u32) -> Topic {
+    pub fn replication_factor(self, count: u32) -> Topic {
         Topic(self.0.with("replication-factor", count))
     }
 
@@ -73,9 +47,9 @@ impl Topic {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Acks {
     /// `acks=0`
-    None,
+    Zero,
     /// `acks=1`
-    Leader,
+    One,
     /// `acks=all`
     All,
 }
@@ -87,20 +61,20 @@ pub enum Acks {
 pub struct Producer(Keys);
 
 impl Producer {
-    /// A producer that sends 100 records to a topic, 10 per simulated second.
+    /// A producer that sends 10 records a second to a topic, for the whole run.
     pub fn new(topic: &str) -> Producer {
         let keys = Keys::default().text("kind", "produce").text("topic", topic);
-        Producer(keys).records(100).per_second(10)
+        Producer(keys).rate(10)
     }
 
-    /// Sets the number of its records.
+    /// Lets it stop after so many records.
     pub fn records(self, count: u64) -> Producer {
         Producer(self.0.with("records", count))
     }
 
     /// Sets the number of records in a simulated second.
-    pub fn per_second(self, count: u32) -> Producer {
-        Producer(self.0.with("rate", count))
+    pub fn rate(self, records: impl Into<f64>) -> Producer {
+        Producer(self.0.with("rate", records.into()))
     }
 
     /// Gives its records so many different keys.
@@ -111,8 +85,8 @@ impl Producer {
     /// Sets `acks`.
     pub fn acks(self, acks: Acks) -> Producer {
         let value = match acks {
-            Acks::None => "0",
-            Acks::Leader => "1",
+            Acks::Zero => "0",
+            Acks::One => "1",
             Acks::All => "all",
         };
         Producer(self.0.text("acks", value))
@@ -128,11 +102,22 @@ impl Producer {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Commit {
     /// `enable.auto.commit=true`
-    Auto,
+    Automatic,
     /// Before it processes them.
     Before,
     /// After it has processed them.
     After,
+}
+
+/// The way in which a member ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum End {
+    /// It finishes the records of its last poll, and closes.
+    Stop,
+    /// It stops in the middle of those records, and closes.
+    Fail,
+    /// It disappears without closing.
+    Crash,
 }
 
 /// A consumer in a group. It starts with `auto.offset.reset=earliest`.
@@ -153,7 +138,7 @@ impl Consumer {
     }
 
     /// Sets the number of such members.
-    pub fn members(self, count: u32) -> Consumer {
+    pub fn clients(self, count: u32) -> Consumer {
         Consumer(self.0.with("clients", count))
     }
 
@@ -165,16 +150,27 @@ impl Consumer {
     /// Sets when it commits.
     pub fn commit(self, when: Commit) -> Consumer {
         let value = match when {
-            Commit::Auto => "automatic",
+            Commit::Automatic => "automatic",
             Commit::Before => "before",
             Commit::After => "after",
         };
         Consumer(self.0.text("commit", value))
     }
 
-    /// Kills these members at a time, and for good. Another [`Consumer`] can take over.
-    pub fn crashes_at(self, time: Duration) -> Consumer {
-        Consumer(self.0.text("end", "crash").time("end-at", time))
+    /// Ends these members for good, at the time of [`Consumer::end_at`]. Another [`Consumer`] can
+    /// take over.
+    pub fn end(self, how: End) -> Consumer {
+        let value = match how {
+            End::Stop => "stop",
+            End::Fail => "fail",
+            End::Crash => "crash",
+        };
+        Consumer(self.0.text("end", value))
+    }
+
+    /// Sets the time of their [end](Consumer::end).
+    pub fn end_at(self, time: Duration) -> Consumer {
+        Consumer(self.0.time("end-at", time))
     }
 
     /// Sets a property under Kafka's name, such as `session.timeout.ms`.
@@ -194,44 +190,66 @@ pub struct Load {
 
 /// Makes a scenario without a file. Without [`Builder::cluster`], it has three brokers and Kafka's
 /// defaults. Clients are named in their order: `producer-1`, `consumer-1` and so on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct Builder {
-    text: String,
+    /// The keys at the top of the file.
+    top: Keys,
+    parts: Vec<Part>,
+    expectations: Vec<Expect>,
     has_drawn_faults: bool,
 }
 
+#[derive(Clone, Debug)]
+enum Part {
+    /// A header such as `[[topic]]`, and its keys.
+    Table(&'static str, Keys),
+    Toml(String),
+}
+
 impl Builder {
-    /// Begins a scenario in which clients run and faults happen for this much simulated time.
-    pub fn new(duration: Duration) -> Builder {
-        let duration = format_duration(duration);
-        let text = format!("# A Rust program built this scenario.\nduration = {duration:?}\n");
-        Builder { text, has_drawn_faults: false }
+    /// Begins a scenario without topics and clients.
+    pub fn new() -> Builder {
+        Builder::default()
+    }
+
+    /// Sets the simulated time after which producers stop and all faults end. Without it, a
+    /// producer without `records` sends for a minute, and beyond all else that is to happen.
+    /// [`schedules`](crate::schedules) extends either to fit its faults.
+    pub fn duration(self, duration: Duration) -> Builder {
+        Builder { top: self.top.time("duration", duration), ..self }
+    }
+
+    /// Adds an expectation, which [`Run::check`](crate::Run::check) checks. A saved failure has it
+    /// too, so `faultline run` explains that very failure, and looks for its fix.
+    pub fn expect(mut self, expectation: Expect) -> Builder {
+        self.expectations.push(expectation);
+        self
     }
 
     /// Sets the servers. Call it at most once.
     pub fn cluster(self, cluster: Cluster) -> Builder {
-        self.table("[cluster]", &cluster.keys)
+        self.table("[cluster]", cluster.keys)
     }
 
     /// Limits the faults to those that must be survived. Call it at most once.
     pub fn tolerate(self, tolerate: Tolerate) -> Builder {
-        self.table("[tolerate]", &tolerate.0)
+        self.table("[tolerate]", tolerate.0)
     }
 
     /// Adds a topic.
     pub fn topic(self, topic: Topic) -> Builder {
-        self.table("[[topic]]", &topic.0)
+        self.table("[[topic]]", topic.0)
     }
 
     /// Adds a producer.
     pub fn producer(self, producer: Producer) -> Builder {
-        self.table("[[workload]]", &producer.0)
+        self.table("[[workload]]", producer.0)
     }
 
     /// Adds the members of a consumer group.
     pub fn consumer(self, consumer: Consumer) -> Builder {
-        self.table("[[workload]]", &consumer.0)
+        self.table("[[workload]]", consumer.0)
     }
 
     /// Adds all clients of a load.
@@ -245,13 +263,13 @@ impl Builder {
     #[cfg(madsim)]
     pub fn application(self, program: &str, topic: &str) -> Builder {
         let keys = Keys::default().text("kind", "application").text("program", program);
-        self.table("[[workload]]", &keys.text("topic", topic))
+        self.table("[[workload]]", keys.text("topic", topic))
     }
 
     /// Adds a fault.
     pub fn fault(mut self, fault: Fault) -> Builder {
         self.has_drawn_faults |= fault.is_drawn;
-        self.table("[[fault]]", &fault.keys)
+        self.table("[[fault]]", fault.keys)
     }
 
     /// Adds several faults.
@@ -260,20 +278,110 @@ impl Builder {
     }
 
     /// Appends any lines of a scenario file. Keys without a table header belong to the item that
-    /// was added last.
-    pub fn toml(self, lines: &str) -> Builder {
-        Builder { text: self.text + lines + "\n", ..self }
+    /// was added last, and replace those that it has.
+    pub fn toml(mut self, lines: &str) -> Builder {
+        let (keys, tables) = split_at_first_header(lines);
+        let last = match self.parts.last_mut() {
+            Some(Part::Table(_, keys)) => Some(keys),
+            Some(Part::Toml(_)) => None,
+            None => Some(&mut self.top),
+        };
+
+        // Lines that are no TOML stay as they are, so that `build` can point at the mistake.
+        let mut rest = lines;
+        if let (Some(last), Ok(parsed)) = (last, keys.parse::<DocumentMut>()) {
+            *last = std::mem::take(last).with_all(&parsed);
+            rest = tables;
+        }
+        if !rest.is_empty() {
+            self.parts.push(Part::Toml(rest.to_owned()));
+        }
+        self
     }
 
     /// Checks the scenario.
     ///
     /// # Errors
-    /// As [`Scenario::parse`].
+    /// As [`Scenario::parse`], or if a metric has two expectations.
     pub fn build(self) -> Result<Scenario, Error> {
-        Ok(Scenario { is_drawn: self.has_drawn_faults, ..Scenario::parse(&self.text)? })
+        let mut top = self.top.clone();
+        if !top.has("duration") && self.parts.iter().any(Part::sends_without_end) {
+            top = top.time("duration", DURATION.max(self.last_event().unwrap_or_default()));
+        }
+
+        // Text that is no TOML stays as it is, so that the error can point at the mistake.
+        let mut text = text_of(&top, &self.parts);
+        if let Ok(mut file) = text.parse::<DocumentMut>() {
+            for expectation in &self.expectations {
+                expectation.add_to(&mut file)?;
+            }
+            text = file.to_string();
+        }
+        Ok(Scenario::parse(&text)?.with_drawn_faults(self.has_drawn_faults))
     }
 
-    fn table(self, header: &str, keys: &Keys) -> Builder {
-        self.toml(header).toml(&keys.lines().join("\n"))
+    /// The time until which an endless producer has to send, so that nothing else is cut off. It
+    /// reads the scenario with one record for each such producer. `None` if that has a mistake.
+    fn last_event(&self) -> Option<Duration> {
+        let bounded = self.parts.iter().map(|part| match part {
+            Part::Table(header, keys) if part.sends_without_end() => {
+                Part::Table(header, keys.clone().with("records", 1))
+            }
+            _ => part.clone(),
+        });
+        let scenario = Scenario::parse(&text_of(&self.top, &Vec::from_iter(bounded))).ok()?;
+
+        let mut events = Vec::new();
+        for fault in scenario.faults() {
+            let start = fault.start().map(|range| *range.end()).unwrap_or_default();
+            events.push(start + fault.length().unwrap_or_default());
+        }
+        for client in &scenario.inner.variants[0].workloads {
+            let ending = client.membership().and_then(|member| member.ending);
+            events.push(client.start);
+            events.extend(ending.map(|end| end.at + end.back_after.unwrap_or_default()));
+        }
+
+        let last = events.into_iter().max()? + AFTER_FAULTS;
+        Some(last.max(end_of_load(&scenario.inner)))
     }
+
+    fn table(mut self, header: &'static str, keys: Keys) -> Builder {
+        self.parts.push(Part::Table(header, keys));
+        self
+    }
+}
+
+impl Part {
+    fn sends_without_end(&self) -> bool {
+        matches!(self, Part::Table(_, keys) if keys.has("rate") && !keys.has("records"))
+    }
+}
+
+fn text_of(top: &Keys, parts: &[Part]) -> String {
+    let mut lines = vec!["# A Rust program built this scenario.".to_owned()];
+    lines.extend(top.lines());
+    for part in parts {
+        match part {
+            Part::Table(header, keys) => {
+                lines.push((*header).to_owned());
+                lines.extend(keys.lines());
+            }
+            Part::Toml(text) => lines.push(text.clone()),
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+/// Splits before the first line that begins a table. A line within a list can look like one, but
+/// the text before it is then no complete TOML.
+fn split_at_first_header(lines: &str) -> (&str, &str) {
+    let mut start = 0;
+    for line in lines.split_inclusive('\n') {
+        if line.trim_start().starts_with('[') && lines[..start].parse::<DocumentMut>().is_ok() {
+            break;
+        }
+        start += line.len();
+    }
+    lines.split_at(start)
 }

@@ -1,9 +1,10 @@
 //! The servers of a scenario, and the faults that they must survive.
 
 use std::fmt::{self, Display};
+use std::time::Duration;
 
-use crate::FaultKind;
-use crate::builder::Keys;
+use crate::keys::Keys;
+use crate::{FaultKind, Target};
 
 /// The brokers and controllers. There is one controller, unless you say otherwise.
 #[derive(Clone)]
@@ -58,6 +59,9 @@ impl fmt::Debug for Cluster {
 
 /// The table `[tolerate]`, which limits the servers that are unhealthy at the same time. A fault
 /// that would exceed the limit waits until enough of them have recovered.
+///
+/// By default, one member of each group may also crash and return. Other clients do not crash.
+/// [`Scenario::excluded_kinds`](crate::Scenario::excluded_kinds) lists all that is left out.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Tolerate(pub(crate) Keys);
@@ -77,5 +81,16 @@ impl Tolerate {
     pub fn kinds(self, kinds: &[FaultKind]) -> Tolerate {
         let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
         Tolerate(self.0.with("kinds", format_args!("{names:?}")))
+    }
+
+    /// Lets a search crash, freeze or cut off only these clients and groups.
+    pub fn clients(self, clients: &[Target<'_>]) -> Tolerate {
+        let names: Vec<String> = clients.iter().map(|client| client.text()).collect();
+        Tolerate(self.0.with("clients", format_args!("{names:?}")))
+    }
+
+    /// Sets the longest time for which such a client is away.
+    pub fn clients_away(self, time: Duration) -> Tolerate {
+        Tolerate(self.0.time("clients-away", time))
     }
 }

@@ -4,9 +4,10 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
-use faultline_scenario::format_duration;
+use faultline_scenario::{FaultKind, Scenario, When, format_duration, render};
+use toml_edit::DocumentMut;
 
-use crate::builder::Keys;
+use crate::keys::Keys;
 
 /// What happens to some machines. It begins with the workloads and lasts to their end, unless you
 /// say otherwise. [`Builder::toml`](crate::Builder::toml) adds any other fault.
@@ -19,8 +20,10 @@ pub struct Fault {
     action: &'static str,
     /// As a scenario file writes them.
     targets: Vec<String>,
-    start: Range<Duration>,
+    /// `None` if it waits for a condition.
+    start: Option<Range<Duration>>,
     length: Option<Duration>,
+    kind: Option<FaultKind>,
 }
 
 /// The machines that a fault hits.
@@ -33,10 +36,12 @@ pub enum Target<'a> {
     Brokers,
     /// The leader of a topic's partition when the fault begins.
     Leader(&'a str, u32),
-    /// The followers of a topic's partition when the fault begins.
-    Followers(&'a str, u32),
+    /// All followers of a topic's partition when the fault begins.
+    Follower(&'a str, u32),
     /// The client or program with this name.
     Client(&'a str),
+    /// All members of this group.
+    Group(&'a str),
     /// All machines in one of the [racks](crate::Cluster::racks).
     Rack(&'a str),
     /// The active controller when the fault begins.
@@ -54,10 +59,37 @@ impl Fault {
             is_drawn: false,
             action,
             targets: targets.iter().map(|target| target.text()).collect(),
-            start: Duration::ZERO..Duration::ZERO,
+            start: None,
             length: None,
+            kind: None,
         };
         fault.at(Duration::ZERO)
+    }
+
+    /// The faults of a scenario, with the keys that its file would have.
+    pub(crate) fn all_of(scenario: &Scenario) -> Vec<Fault> {
+        let variant = &scenario.variants[0];
+        let file: DocumentMut = render(scenario, &[]).parse().expect("it is written as TOML");
+        let tables = file.get("fault").and_then(|item| item.as_array_of_tables());
+
+        let mut all = Vec::new();
+        for (fault, table) in variant.faults.iter().zip(tables.into_iter().flatten()) {
+            let mut targets = Vec::new();
+            fault.clone().each_target(&mut |target| targets.push(target.to_string()));
+            all.push(Fault {
+                keys: Keys::default().with_all(table),
+                is_drawn: false,
+                action: fault.action.name(),
+                targets,
+                start: match fault.when {
+                    When::At(at) => Some(at..at + fault.leeway.start),
+                    When::Condition(_) => None,
+                },
+                length: fault.duration,
+                kind: FaultKind::of(fault, variant),
+            });
+        }
+        all
     }
 
     fn of(action: &'static str, target: Target<'_>) -> Fault {
@@ -109,16 +141,22 @@ impl Fault {
 
     /// Sets its start, since the workloads began.
     pub fn at(self, start: Duration) -> Fault {
-        Fault { start: start..start, ..self }.text("at", &format_duration(start))
+        self.starting(start..start, &format_duration(start))
     }
 
     /// Lets the seed draw its start from a range.
     pub fn within(self, Range { start, end }: Range<Duration>) -> Fault {
         let range = format!("{}..{}", format_duration(start), format_duration(end));
-        Fault { start: start..end, ..self }.text("at", &range)
+        self.starting(start..end, &range)
     }
 
-    /// Ends it after this time. A machine that has stopped then starts again.
+    fn starting(self, start: Range<Duration>, text: &str) -> Fault {
+        let keys = self.keys.without("when").without("after").text("at", text);
+        Fault { start: Some(start), keys, ..self }
+    }
+
+    /// Sets its `for`, which is a keyword in Rust: it ends after this time. A machine that has
+    /// stopped then starts again.
     pub fn lasting(self, time: Duration) -> Fault {
         Fault { length: Some(time), ..self }.text("for", &format_duration(time))
     }
@@ -133,9 +171,16 @@ impl Fault {
         self.targets.contains(&target.text())
     }
 
-    /// Its earliest and its latest start, which differ only after [`Fault::within`].
-    pub fn start(&self) -> RangeInclusive<Duration> {
-        self.start.start..=self.start.end
+    /// Its earliest and its latest start, which differ only after [`Fault::within`]. It is `None`
+    /// if the fault waits for a condition.
+    pub fn start(&self) -> Option<RangeInclusive<Duration>> {
+        self.start.as_ref().map(|range| range.start..=range.end)
+    }
+
+    /// Its kind in `[tolerate]`. That depends on its scenario, so only the
+    /// [faults of one](crate::Scenario::faults) have it. A repair such as `heal` has none.
+    pub fn kind(&self) -> Option<FaultKind> {
+        self.kind
     }
 
     /// `None` if it lasts as long as the workloads.
@@ -157,8 +202,9 @@ impl Target<'_> {
             Target::Broker(id) => format!("broker({id})"),
             Target::Brokers => "brokers".to_owned(),
             Target::Leader(topic, partition) => format!("leader({topic}-{partition})"),
-            Target::Followers(topic, partition) => format!("follower({topic}-{partition})"),
+            Target::Follower(topic, partition) => format!("follower({topic}-{partition})"),
             Target::Client(name) => format!("client({name})"),
+            Target::Group(name) => format!("group({name})"),
             Target::Rack(name) => format!("rack({name})"),
             Target::Controller => "controller".to_owned(),
             Target::Controllers => "controllers".to_owned(),

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_judge::RunOutcome;
+use faultline_scenario::Variant;
 use faultline_timeline::records::Outcome;
+use faultline_trace::TraceKind;
 use faultline_trace::history::EventType;
 use faultline_trace::outcome::FINAL_READER;
 
@@ -12,10 +14,9 @@ use faultline_trace::outcome::FINAL_READER;
 ///
 /// ```
 /// use std::collections::BTreeMap;
-/// use std::time::Duration;
 /// use faultline_sim::{Acks, Builder, Producer, Topic};
 ///
-/// let shop = Builder::new(Duration::from_secs(2))
+/// let shop = Builder::new()
 ///     .topic(Topic::new("orders").partitions(3))
 ///     .producer(Producer::new("orders").records(20).keys(4).acks(Acks::All));
 /// let history = shop.build()?.run().history();
@@ -37,6 +38,46 @@ pub struct History {
     pub received: Vec<Received>,
     /// What a new consumer has read after all faults, in the order of offsets within a partition.
     pub log: Vec<Received>,
+    /// Each time that a member of a group has done its work on a record.
+    pub processed: Vec<Processed>,
+    /// Each offset whose commit was acknowledged to a member, also within a transaction.
+    pub committed: Vec<Committed>,
+}
+
+/// The work of a member on one record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Processed {
+    /// The name of the member, such as `consumer-1`.
+    pub client: String,
+    /// The name of its group.
+    pub group: String,
+    /// The topic and the partition, such as `orders-0`.
+    pub partition: String,
+    /// The offset of the record.
+    pub offset: i64,
+    /// See [`Sent::value`].
+    pub value: Option<u64>,
+    /// The simulated time since the workloads began.
+    pub at: Duration,
+    /// Whether the work counts. It does not if its output was in a transaction that was aborted.
+    pub is_finished: bool,
+}
+
+/// The commit of a member in one partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Committed {
+    /// The name of the member, such as `consumer-1`.
+    pub client: String,
+    /// The name of its group.
+    pub group: String,
+    /// The topic and the partition, such as `orders-0`.
+    pub partition: String,
+    /// The offset of the next record, from which the group would continue.
+    pub offset: i64,
+    /// The simulated time of the acknowledgement, since the workloads began.
+    pub at: Duration,
 }
 
 /// A record that a producer was asked to send.
@@ -77,9 +118,11 @@ pub struct Received {
 }
 
 impl History {
-    pub(crate) fn of(outcome: &RunOutcome) -> History {
+    pub(crate) fn of(outcome: &RunOutcome, variant: &Variant) -> History {
         let timeline = &outcome.timeline;
-        let mut history = History::default();
+        let processed = processed(outcome);
+        let mut history =
+            History { processed, committed: committed(outcome, variant), ..History::default() };
         let mut keys = BTreeMap::new();
 
         for operation in outcome.history.iter() {
@@ -116,4 +159,38 @@ impl History {
         }
         history
     }
+}
+
+fn processed(outcome: &RunOutcome) -> Vec<Processed> {
+    let mut all = Vec::new();
+    for delivery in outcome.timeline.deliveries() {
+        let Some(group) = delivery.group else { continue };
+        all.push(Processed {
+            client: delivery.machine.to_string(),
+            group: group.to_string(),
+            partition: delivery.partition.to_string(),
+            offset: delivery.offset,
+            value: delivery.value,
+            at: delivery.at.at.since(outcome.started_at),
+            is_finished: delivery.finished.is_some(),
+        });
+    }
+    all
+}
+
+fn committed(outcome: &RunOutcome, variant: &Variant) -> Vec<Committed> {
+    let mut all = Vec::new();
+    for event in outcome.all_events().iter() {
+        let TraceKind::Committed { partition, offset } = event.what else { continue };
+        let member = variant.workloads.iter().find(|client| *client.name == *event.machine);
+        let Some(membership) = member.and_then(|member| member.membership()) else { continue };
+        all.push(Committed {
+            client: event.machine.to_string(),
+            group: membership.group.clone(),
+            partition: partition.to_string(),
+            offset,
+            at: event.at.since(outcome.started_at),
+        });
+    }
+    all
 }

@@ -12,10 +12,10 @@
 //! // The leader is cut off from its followers, accepts some more records, and then loses power.
 //! let second = Duration::from_secs(1);
 //! let leader = Target::Leader("orders", 0);
-//! let followers = Target::Followers("orders", 0);
-//! let scenario = Builder::new(12 * second)
+//! let followers = Target::Follower("orders", 0);
+//! let scenario = Builder::new().duration(12 * second)
 //!     .topic(Topic::new("orders"))
-//!     .producer(Producer::new("orders").records(100).per_second(50))
+//!     .producer(Producer::new("orders").records(100).rate(50))
 //!     .fault(Fault::partition(leader, followers).at(second / 2).lasting(second))
 //!     .fault(Fault::power_loss(leader).at(second).lasting(10 * second))
 //!     .build()?;
@@ -25,6 +25,7 @@
 //! # Ok::<(), faultline_sim::Error>(())
 //! ```
 //!
+//! - [`incidents()`] plays the named incidents of `faultline fuzz` against your [`Expect`]s.
 //! - [`schedules`] and [`scenarios`] are strategies for proptest, which draw faults and shrink
 //!   those that fail. [`clusters`], [`loads`] and [`faults`] draw the parts of your own strategy.
 //! - With the feature `serve`, `Server` serves real Kafka clients in a test, on real sockets.
@@ -41,8 +42,11 @@
 
 mod builder;
 mod cluster;
+mod expect;
 mod fault;
 mod history;
+mod incidents;
+mod keys;
 mod parts;
 #[cfg(madsim)]
 mod programs;
@@ -53,12 +57,14 @@ mod scenario;
 mod server;
 mod strategy;
 
-pub use builder::{Acks, Builder, Commit, Consumer, Load, Producer, Topic};
+pub use builder::{Acks, Builder, Commit, Consumer, End, Load, Producer, Topic};
 pub use cluster::{Cluster, Tolerate};
+pub use expect::Expect;
 pub use fault::{Fault, Target};
 pub use faultline_report::Metric;
 pub use faultline_scenario::FaultKind;
-pub use history::{History, Received, Sent};
+pub use history::{Committed, History, Processed, Received, Sent};
+pub use incidents::{Incident, IncidentResult, Incidents, incidents};
 pub use parts::{clusters, faults, loads};
 #[cfg(madsim)]
 pub use programs::{Record, Test};

@@ -84,7 +84,7 @@ pub fn loads(topic: &str, acks: Acks) -> BoxedStrategy<Load> {
 }
 
 fn faults_of(target: Target<'_>) -> [Fault; 5] {
-    let actions = if matches!(target, Target::Client(_)) {
+    let actions = if matches!(target, Target::Client(_) | Target::Group(_)) {
         // A crash is the only way to stop a client.
         [Fault::pause, Fault::crash, Fault::crash, Fault::isolate, Fault::crash]
     } else {
@@ -97,13 +97,13 @@ fn producers(topic: &str, acks: Acks) -> BoxedStrategy<Producer> {
     let producer = Producer::new(topic).acks(acks);
     let with_or_without_keys = select(vec![producer.clone(), producer.keys(10)]);
     let plain = (with_or_without_keys, 1..=200_u64, select(&[10, 20, 50][..]))
-        .prop_map(|(producer, records, rate)| producer.records(records).per_second(rate));
+        .prop_map(|(producer, records, rate)| producer.records(records).rate(rate));
     configured(plain.boxed(), PRODUCER_CHOICES, Producer::config)
 }
 
 fn consumers(topic: &str) -> BoxedStrategy<Consumer> {
     let consumer = Consumer::new(topic);
-    let drawn = (select(&[Commit::Auto, Commit::After][..]), select(&[0, 5, 20][..]));
+    let drawn = (select(&[Commit::Automatic, Commit::After][..]), select(&[0, 5, 20][..]));
     let plain = drawn.prop_map(move |(commit, processing_ms)| {
         consumer.clone().commit(commit).processing(Duration::from_millis(processing_ms))
     });

@@ -33,8 +33,7 @@ type Verify = dyn Fn(&Contents) -> Result<(), String> + Send + Sync;
 /// the crate `faultline-rdkafka`, its `tokio` the crate `faultline-tokio`, and the test must be
 /// built with `--cfg madsim`.
 pub struct Test {
-    scenario: Scenario,
-    is_drawn: bool,
+    own: crate::Scenario,
     programs: Programs,
     verify: Option<Arc<Verify>>,
     seeds: RangeInclusive<u64>,
@@ -45,8 +44,7 @@ impl Test {
     pub fn new(scenario: crate::Scenario) -> Test {
         #[cfg(feature = "commands")]
         faultline_services::install();
-        let crate::Scenario { inner: scenario, is_drawn } = scenario;
-        Test { scenario, is_drawn, programs: Programs::new(), verify: None, seeds: 1..=20 }
+        Test { own: scenario, programs: Programs::new(), verify: None, seeds: 1..=20 }
     }
 
     /// Runs the scenario once, with its own seed. Property tests use this, because they shrink a
@@ -55,9 +53,8 @@ impl Test {
     /// # Panics
     /// If the scenario has several variants.
     pub fn run_once(&self) -> Run {
-        let scenario = crate::Scenario { inner: self.scenario.clone(), is_drawn: self.is_drawn };
-        let mut run =
-            Run::new(&scenario, self.outcome(scenario.only_variant(), 0, self.scenario.seed));
+        let outcome = self.outcome(self.own.only_variant(), 0, self.own.inner.seed);
+        let mut run = Run::new(&self.own, outcome);
         run.failure = run.failure.or_else(|| self.verify.as_ref()?(&run.outcome.contents).err());
         run
     }
@@ -73,7 +70,8 @@ impl Test {
         start: impl Fn(Vec<String>) -> F + Send + Sync + 'static,
     ) -> Test {
         let known: Vec<&str> = self
-            .scenario
+            .own
+            .inner
             .variants
             .iter()
             .flat_map(|v| &v.workloads)
@@ -121,10 +119,10 @@ impl Test {
         };
         pool::for_each(pool::cores(), next, |seed| {
             let fails = |variant: &usize| {
-                let outcome = self.outcome(&self.scenario, *variant, seed);
-                self.failure(&self.scenario, *variant, &outcome).is_some()
+                let outcome = self.outcome(&self.own.inner, *variant, seed);
+                self.failure(&self.own.inner, *variant, &outcome).is_some()
             };
-            if let Some(variant) = (0..self.scenario.variants.len()).find(fails) {
+            if let Some(variant) = (0..self.own.inner.variants.len()).find(fails) {
                 lock(&failed).insert((seed, variant));
             }
         });
@@ -160,7 +158,7 @@ impl Test {
     /// Writes the message of a failing test: the reason, the faults that it needs, and how to run
     /// it again.
     fn account(&self, seed: u64, variant: usize) -> String {
-        let scenario = Scenario { seed, ..self.scenario.clone() };
+        let scenario = Scenario { seed, ..self.own.inner.clone() };
         let whole = self.outcome(&scenario, variant, seed);
         let Some(failure) = self.failure(&scenario, variant, &whole) else {
             return format!(

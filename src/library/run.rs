@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use faultline_fuzz::conditions::Changes;
 use faultline_fuzz::known;
 use faultline_judge::{Class, RunOutcome};
 use faultline_report::{Detail, JudgedRun, Look, Metric, Report, Verdict, files, human};
@@ -15,6 +16,7 @@ pub struct Run {
     pub(crate) report: JudgedRun,
     pub(crate) outcome: RunOutcome,
     variant: Variant,
+    changes: Changes,
     /// Why the run fails, if it does.
     pub(crate) failure: Option<String>,
 }
@@ -23,14 +25,17 @@ impl Run {
     pub(crate) fn new(scenario: &Scenario, outcome: RunOutcome) -> Run {
         let report = JudgedRun::of(&scenario.inner, 0, &outcome);
         let failure = if scenario.is_drawn {
-            let (failure, _) = known::judge(&scenario.inner, &report, Class::KnownDefect);
+            let mut judged = report.clone();
+            scenario.changes.excuse_unfinished_groups(&mut judged);
+            let (failure, _) = known::judge(&scenario.inner, &judged, Class::Bug);
             failure.map(|failure| failure.to_string())
         } else if report.conclusion.verdict == Verdict::AsExpected {
             None
         } else {
             Some(report.conclusion.problems.join("; "))
         };
-        Run { report, outcome, variant: scenario.inner.variants[0].clone(), failure }
+        let variant = scenario.inner.variants[0].clone();
+        Run { report, outcome, variant, changes: scenario.changes, failure }
     }
 
     /// Tells whether the run went as its scenario expects.
@@ -59,17 +64,16 @@ impl Run {
         failover.map_or(self.report.metrics.counts.lost_or_unreadable, |failover| failover.missing)
     }
 
-    #[doc(hidden)]
-    #[deprecated = "it is now called `lost`"]
-    pub fn gone(&self) -> u64 {
-        self.lost()
-    }
-
     /// A count or a time in simulated milliseconds, such as [`Metric::Lost`] or
     /// [`Metric::WriteOutage`]. It is `None` if the run could not measure it, such as the latency
     /// with acks=0.
+    ///
+    /// It is also `None` if [`schedules`](crate::schedules) has left it without a meaning: all but
+    /// harm to records on slow links, a total under a longer load, and the waits of a client that
+    /// was taken away. If the producers have `records`, so are the waits under a longer load.
     pub fn metric(&self, metric: Metric) -> Option<u64> {
-        if self.variant.wrong_metric(metric.name()).is_some() {
+        let is_hidden = self.changes.hides(metric).is_some();
+        if is_hidden || self.variant.wrong_metric(metric.name()).is_some() {
             return None;
         }
         self.report.metrics.get(metric)
@@ -94,8 +98,10 @@ impl Run {
         if let Some(why) = self.variant.wrong_metric(name) {
             return Err(Error(why));
         }
+        let is_hidden = name.parse().is_ok_and(|metric| self.changes.hides(metric).is_some());
         self.report
             .measured(name)
+            .filter(|_| !is_hidden)
             .ok_or_else(|| Error(format!("this run could not measure `{name}`")))
     }
 
@@ -110,9 +116,9 @@ impl Run {
         Report::of(std::slice::from_ref(&self.report)).to_json()
     }
 
-    /// The records that the clients have sent and received.
+    /// What the clients have sent, received, processed and committed.
     pub fn history(&self) -> History {
-        History::of(&self.outcome)
+        History::of(&self.outcome, &self.variant)
     }
 
     /// Every operation of the clients as JSON Lines, which `faultline check` reads. See

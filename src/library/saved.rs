@@ -1,9 +1,9 @@
 //! Saves the failure of a property as a scenario file. proptest keeps only a seed, which means a
 //! different scenario as soon as the strategy changes.
 
+use std::fs;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::path::PathBuf;
-use std::{fs, io};
 
 use proptest::strategy::{BoxedStrategy, NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -69,16 +69,20 @@ impl ValueTree for SavedTree {
 /// proptest has no call for the end of shrinking, but it drops the tree before it prints the value.
 impl Drop for SavedTree {
     fn drop(&mut self) {
-        let Some(scenario) = &self.last_failure else { return };
-        if let Err(error) = save(scenario) {
-            eprintln!("cannot save the failure as {}: {error}", file_of(scenario).display());
+        if let Some(scenario) = &self.last_failure {
+            save(scenario);
         }
     }
 }
 
-fn save(scenario: &Scenario) -> io::Result<()> {
-    fs::create_dir_all(target_dir())?;
-    fs::write(file_of(scenario), scenario.to_string())
+/// The test fails anyway, so a file that cannot be written is only reported.
+pub(crate) fn save(scenario: &Scenario) {
+    let file = file_of(scenario);
+    let written =
+        fs::create_dir_all(target_dir()).and_then(|()| fs::write(&file, scenario.to_string()));
+    if let Err(error) = written {
+        eprintln!("cannot save the failure as {}: {error}", file.display());
+    }
 }
 
 /// The name has a hash of the text, so that one failure never overwrites another.

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 
+use faultline_fuzz::conditions::Changes;
 use faultline_report::page::run_command;
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::ScenarioError;
+use faultline_scenario::{ScenarioError, Variant, Workload, with_overrides};
 
-use crate::{FaultKind, Run, saved};
+use crate::{Fault, FaultKind, Run, saved};
 
 /// A scenario that cannot be read, a variant or metric that does not exist, or a server that does
 /// not start.
@@ -49,9 +51,28 @@ pub struct Scenario {
     pub(crate) inner: faultline_scenario::Scenario,
     /// A strategy drew the faults. Some of them may then never take effect, which is no failure.
     pub(crate) is_drawn: bool,
+    /// What a search has changed besides the faults.
+    pub(crate) changes: Changes,
+    /// The text that it was read from, unless a search has made it.
+    text: Option<Arc<str>>,
 }
 
 impl Scenario {
+    fn read(inner: faultline_scenario::Scenario, text: &str) -> Scenario {
+        Scenario { inner, is_drawn: false, changes: Changes::default(), text: Some(text.into()) }
+    }
+
+    pub(crate) fn of_search(mut inner: faultline_scenario::Scenario, changes: Changes) -> Scenario {
+        // The user's file has other faults, so reports must not name it in a command.
+        inner.file.clear();
+        Scenario { inner, is_drawn: true, changes, text: None }
+    }
+
+    /// The same, as one whose faults may come too late or never.
+    pub(crate) fn with_drawn_faults(self, is_drawn: bool) -> Scenario {
+        Scenario { is_drawn, ..self }
+    }
+
     /// Reads a scenario file.
     ///
     /// ```
@@ -64,7 +85,9 @@ impl Scenario {
     /// If the file cannot be read or has mistakes. The error shows each mistake with its line.
     pub fn load(file: impl AsRef<Path>) -> Result<Scenario, Error> {
         let inner = faultline_scenario::load(file.as_ref()).map_err(|error| Error::of(&error))?;
-        Ok(Scenario { inner, is_drawn: false })
+        let text =
+            faultline_scenario::read_text(file.as_ref()).map_err(|it| Error(it.to_string()))?;
+        Ok(Scenario::read(inner, &text))
     }
 
     /// Reads the text of a scenario file. Its first line is a comment that states the claim.
@@ -75,10 +98,39 @@ impl Scenario {
         let inner = faultline_scenario::parse("scenario", "scenario.toml", text)
             .map_err(|error| Error::of(&error))?;
         // No such file exists, so reports must not name it in a command.
-        Ok(Scenario {
-            inner: faultline_scenario::Scenario { file: String::new(), ..inner },
-            is_drawn: false,
-        })
+        Ok(Scenario::read(faultline_scenario::Scenario { file: String::new(), ..inner }, text))
+    }
+
+    /// The same scenario with one setting changed, as by `--set KEY=VALUE`.
+    ///
+    /// ```
+    /// let file = faultline_sim::Scenario::load("scenarios/acks/leader-power-loss.toml")?;
+    /// let changed = file.set("acks", "all")?.set("min.insync.replicas", 2)?;
+    /// assert_eq!(changed.run().lost(), 0);
+    /// # Ok::<(), faultline_sim::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// If the key is unknown, concerns nothing in this scenario, or cannot have this value.
+    pub fn set(&self, key: &str, value: impl fmt::Display) -> Result<Scenario, Error> {
+        let text = self.text.as_deref().map_or_else(|| self.to_string(), str::to_owned);
+        let setting = format!("{key}={value}");
+        let (text, mut inner) = with_overrides(&self.inner, &text, std::slice::from_ref(&setting))
+            .map_err(|why| Error(format!("{setting}: {why}")))?;
+
+        // The text has all variants, also if one was chosen. The setting may have changed an axis.
+        let was_chosen = |new: &Variant| {
+            let is_same = |pin: &(String, String)| pin.0 == key || new.point.contains(pin);
+            self.inner.variants.iter().any(|old| old.point.iter().all(is_same))
+        };
+        if inner.variants.iter().any(was_chosen) {
+            inner.variants.retain(was_chosen);
+        }
+
+        inner.seed = self.inner.seed;
+        // A command that named the file would lack this setting.
+        inner.file.clear();
+        Ok(Scenario { inner, text: Some(text.into()), ..*self })
     }
 
     /// The labels of all variants, such as `acks=1,min.insync.replicas=2`. Without a matrix, the
@@ -103,7 +155,7 @@ impl Scenario {
             variants: vec![self.inner.variants[index].clone()],
             ..self.inner.clone()
         };
-        Ok(Scenario { inner, ..*self })
+        Ok(Scenario { inner, text: self.text.clone(), ..*self })
     }
 
     /// The same scenario with another seed. The seed decides every delay and every time that is
@@ -117,20 +169,34 @@ impl Scenario {
                 seed: seed & (u64::MAX >> 1),
                 ..self.inner.clone()
             },
-            ..*self
+            ..self.clone()
         }
     }
 
-    /// The number of faults in the schedule.
-    pub fn fault_count(&self) -> usize {
-        self.inner.variants[0].faults.len()
+    /// Its faults, in the order of its file.
+    pub fn faults(&self) -> Vec<Fault> {
+        Fault::all_of(&self.inner)
     }
 
-    /// The kind of each fault in the schedule, as `[tolerate]` names it. Faults without a kind,
-    /// such as `heal`, are left out.
-    pub fn fault_kinds(&self) -> Vec<FaultKind> {
+    /// The kinds of fault that no search adds to it, because its `[tolerate]` lacks them or
+    /// spares all clients that they could hit. It is empty without that table. The budget of racks
+    /// and machines limits the other kinds further.
+    pub fn excluded_kinds(&self) -> Vec<FaultKind> {
         let variant = &self.inner.variants[0];
-        variant.faults.iter().filter_map(|fault| FaultKind::of(fault, variant)).collect()
+        let Some(tolerance) = &variant.tolerance else { return Vec::new() };
+
+        let spares_all = |clients: Vec<&Workload>| {
+            !clients.is_empty() && !clients.into_iter().any(|client| tolerance.lets_away(client))
+        };
+        let is_excluded = |kind: &FaultKind| match kind {
+            _ if !tolerance.has_kind(*kind) => true,
+            FaultKind::ClientCrash => spares_all(variant.workloads.iter().collect()),
+            FaultKind::MemberCrash => spares_all(
+                variant.workloads.iter().filter(|it| it.membership().is_some()).collect(),
+            ),
+            _ => false,
+        };
+        FaultKind::all().filter(is_excluded).collect()
     }
 
     /// Runs the scenario in simulated time, heals the cluster, reads every partition, and judges
@@ -170,10 +236,16 @@ impl fmt::Display for Scenario {
 impl fmt::Debug for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\n{self}")?;
-        if let Some(file) = saved::find(self) {
-            let command = run_command(&file.display().to_string(), self.inner.has_commands());
-            writeln!(f, "\n# Reproduce: {command}")?;
+        let Some(file) = saved::find(self) else { return Ok(()) };
+
+        // Only a test has the code of a user's async program.
+        let mut clients = self.inner.variants.iter().flat_map(|variant| &variant.workloads);
+        if clients.any(|client| client.rust_program().is_some()) {
+            let test = format!("Test::new(Scenario::load({file:?})?)");
+            return writeln!(f, "\n# Reproduce: {test}.program(…).verify(…).run_once().check()");
         }
-        Ok(())
+
+        let command = run_command(&file.display().to_string(), self.inner.has_commands());
+        writeln!(f, "\n# Reproduce: {command}")
     }
 }

@@ -1,13 +1,14 @@
 //! Strategies that draw whole scenarios for proptest, and shrink them with the fuzzer's shrinker.
 
-use faultline_fuzz::shrink::{Scenarios, Schedules};
+use faultline_fuzz::shrink::{Drawn, Scenarios, Schedules};
 use faultline_fuzz::single;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use crate::{Scenario, saved};
+use crate::{FaultKind, Scenario, saved};
 
-/// The kinds of fault that a strategy draws, as in `faultline fuzz --profile`.
+/// The subject of random schedules, as in `faultline fuzz --profile`. The cases of [`schedules`]
+/// that play an incident are the same with each profile.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Profile {
     /// Network faults, pauses and crashes, which change leaders and the ISR.
@@ -28,6 +29,34 @@ pub enum Profile {
 }
 
 impl Profile {
+    /// The kinds of fault that it is about.
+    fn kinds(self) -> Vec<FaultKind> {
+        use FaultKind::*;
+        match self {
+            Profile::Replication => {
+                vec![Crash, Stop, Pause, Isolate, PartialCut, LateMetadata, LostResponse]
+            }
+            Profile::Storage => vec![Crash, PowerLoss, Stop, LostDisk, DiskError, LyingDisk],
+            Profile::Groups | Profile::Share => vec![MemberCrash],
+            Profile::Transactions => {
+                vec![Crash, PowerLoss, Pause, Isolate, LostResponse, MemberCrash, ClientCrash]
+            }
+            Profile::Calm | Profile::All => FaultKind::all().collect(),
+        }
+    }
+
+    /// A property would pass without ever having met what its profile promises.
+    fn assert_is_tolerated(self, scenario: &Scenario) {
+        let excluded = scenario.excluded_kinds();
+        let kinds = self.kinds();
+        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name())).join(", ");
+        assert!(
+            kinds.iter().any(|kind| !excluded.contains(kind)),
+            "[tolerate] excludes all faults that Profile::{self:?} is about ({names}): add one of \
+             them to its `kinds`, or choose another profile"
+        );
+    }
+
     fn of_fuzzer(self) -> faultline_fuzz::Profile {
         match self {
             Profile::Replication => faultline_fuzz::Profile::Replication,
@@ -41,20 +70,25 @@ impl Profile {
     }
 }
 
-/// Draws faults for your scenario. Its cluster, topics, clients, seed and `[expect]` stay, and its
-/// own faults are replaced. If it has several variants, one of them is drawn too.
-/// If it has `[tolerate]`, every run stays within that, also while a failure shrinks.
+/// Draws faults for your scenario, as `faultline fuzz` does. Its cluster, topics, clients and seed
+/// stay, and its own faults are replaced. If it has several variants, one of them is drawn too. If
+/// it has `[tolerate]`, every run stays within that, also while a failure shrinks.
 ///
-/// About three cases in ten are one of the named incidents of `faultline fuzz`. Your load is never
-/// extended, and some incidents outlast a timeout, so send for two minutes with Kafka's defaults.
+/// About seven cases in ten are runs of the named [incidents](crate::incidents()). The duration and
+/// the load are fitted to the faults, and some cases have slow links. A
+/// [metric](crate::Run::metric) that this leaves without a meaning is `None` in that case, and an
+/// expectation about it is left out. So state a limit on waiting as an [`Expect`](crate::Expect),
+/// and not as an assertion.
 ///
 /// A failing schedule shrinks until the test passes without any single one of its faults. These
-/// also become milder, with rounder times. The result is [saved](saved()) as a file.
-/// `docs/guides/library.md` has an example.
+/// also become milder, with rounder times, and your own load and links return if they show the
+/// failure too. The result is [saved](saved()) as a file. `docs/guides/library.md` has an example.
 ///
 /// # Panics
-/// When a value is drawn, if the scenario has no topic.
+/// If `[tolerate]` excludes all faults that the profile is about. When a value is drawn, if the
+/// scenario has no topic.
 pub fn schedules(scenario: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
+    profile.assert_is_tolerated(scenario);
     schedules_for(Just(scenario.clone()), profile)
 }
 
@@ -66,11 +100,12 @@ pub fn schedules_for(
     setups: impl Strategy<Value = Scenario> + 'static,
     profile: Profile,
 ) -> BoxedStrategy<Scenario> {
-    let setups = (setups, any::<Index>().no_shrink()).prop_map(|(setup, variant)| {
+    let setups = (setups, any::<Index>().no_shrink()).prop_map(move |(setup, variant)| {
+        profile.assert_is_tolerated(&setup);
         let variant = variant.index(setup.inner.variants.len());
         single(&setup.inner, variant).expect("a variant of a valid scenario is valid")
     });
-    saved(Schedules { setups: setups.boxed(), profile: profile.of_fuzzer() }.prop_map(drawn))
+    saved(Schedules::new(setups.boxed(), profile.of_fuzzer()).prop_map(drawn))
 }
 
 /// Draws whole scenarios, as `faultline fuzz` does: cluster, settings, clients and faults. Each has
@@ -83,8 +118,6 @@ pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     saved(Scenarios(profile.of_fuzzer()).prop_map(drawn))
 }
 
-fn drawn(mut inner: faultline_scenario::Scenario) -> Scenario {
-    // The user's file has other faults, so reports must not name it in a command.
-    inner.file.clear();
-    Scenario { inner, is_drawn: true }
+fn drawn(Drawn { scenario, changes, .. }: Drawn) -> Scenario {
+    Scenario::of_search(scenario, changes)
 }

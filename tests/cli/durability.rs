@@ -207,12 +207,10 @@ fn a_users_file_gets_the_cheapest_setting_that_meets_it() {
         (zones, "racks = 1", Some("min-isr-2")),
         (zones, "racks = 1\n[expect]\n'*' = { lost = '<= 1000' }", Some("min-isr-2")),
         (zones, "racks = 1\nkinds = ['crash']\n[expect]\n'*' = { lost = '<= 20' }", Some("acks-1")),
-        (zones, "racks = 1\n[expect]\n'*' = { write-outage = '< 100s' }", None),
-        (zones, "racks = 1\n[expect]\n'*' = { throughput = '>= 50' }", None),
         (two_zones, "racks = 1", None),
         (two_zones, "racks = 1\nkinds = ['power-loss', 'partial-cut']", Some("flush")),
         (zones, "racks = 1\n[expect]\n'*' = { lost = '<= 20' }", Some("min-isr-2")),
-        (zones, "racks = 1\n[expect]\n'*' = { write-outage = '< 2s' }", None),
+        (zones, "racks = 1\n[expect]\n'*' = { write-outage = '< 2s' }", Some("min-isr-2")),
         (zones, "racks = 3\nkinds = ['power-loss']", Some("flush")),
         (zones, "racks = 3", None),
         (zones, "machines = 0", None),
@@ -232,10 +230,11 @@ fn a_users_file_gets_the_cheapest_setting_that_meets_it() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_limit_that_no_setting_meets_is_named_beside_the_setting_that_keeps_the_records() {
+fn duplicates_that_no_setting_prevents_are_named_beside_the_setting_that_keeps_the_records() {
     let zones = "controllers = 3\nracks = ['a', 'b', 'c']";
-    let demand = "[tolerate]\nracks = 1\nkinds = ['power-loss', 'slow', 'crash']\n\
-                  [expect]\n'*' = { write-outage = '< 15s' }";
+    let demand = "on-error = 'resend'\n[tolerate]\nracks = 1\n\
+                  kinds = ['isolate', 'slow', 'crash']\n\
+                  [expect]\n'*' = { duplicated = 0, write-outage = '< 15s' }";
     let plan = plan_with(zones, demand);
     let choices = plan.choices(Depth::QUICK, IN_TURN, &|_| ());
     let results = Results { choices, cells: vec![], searches: vec![], ..saved().1 };
@@ -244,8 +243,9 @@ fn a_limit_that_no_setting_meets_is_named_beside_the_setting_that_keeps_the_reco
     let text = Vec::from_iter(report.text(Look::plain(80)).split_whitespace()).join(" ");
     for part in [
         "min.insync.replicas=2 keeps the records in every incident",
-        "misses the limit on `write-outage` when a rack loses power",
-        "a leader crashes lost lost ✓ ✓ ✓",
+        "misses the limit on `duplicated` when a producer is cut off",
+        "a leader crashes −2 −2 ✓ ✓ ✓",
+        "checks write-outage too",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }

@@ -173,14 +173,15 @@ fn a_fix_is_played_against_the_table() {
         "{text}"
     );
 
-    let (_, text) =
-        fuzz(&MIN_ISR_1.replace("'all'", "1").replace("machines = 1", "machines = 3"), "");
+    let weak = MIN_ISR_1.replace("'all'", "1").replace("'crash'", "'crash', 'slow'");
+    let (_, text) = fuzz(&weak.replace("machines = 1", "machines = 3"), "");
     assert!(text.contains("these incidents fail: 3 replicas lose all data"), "{text}");
     assert!(!text.contains("Confirm the change"), "{text}");
 }
 
 /// One record of the copy has the bytes of a hundred, and so needs far longer on this network.
 const LARGE: &str = "# Orders are acknowledged quickly.
+duration = '7s'
 cluster = { bandwidth = '2MB/s' }
 topic = [{ name = 'orders', replication-factor = 3 }]
 tolerate = { kinds = ['stop'], machines = 1 }
@@ -189,7 +190,6 @@ expect.'*' = { latency = '< 120ms' }
 kind = 'produce'
 topic = 'orders'
 acks = 'all'
-records = 2000
 rate = 300
 value-bytes = 1000
 ";
@@ -265,6 +265,16 @@ fn a_table_with_six_expectations_fits_80_columns() {
     assert!(table.all(|line| line.chars().count() <= 80), "{text}");
 }
 
+/// librdkafka sends each record in a request of its own, however many are still in flight.
+#[test]
+fn slow_links_do_not_overload_a_producer() {
+    let scenario = safe()
+        .replace("records = 10, rate = 5", "records = 10, rate = 20, client = 'librdkafka'")
+        .replace("'crash', 'partial-cut', 'lost-disk'", "'slow'")
+        .replace("lost = 0", "duplicated = 0");
+    assert_eq!(row(&fuzz_json(&scenario).1, "no-fault")["result"], "passed");
+}
+
 pub fn fixture(name: &str) -> String {
     let path = format!("{}/tests/fixtures/searches/{name}.toml", env!("FAULTLINE_ROOT"));
     std::fs::read_to_string(path).unwrap()
@@ -292,7 +302,10 @@ fn a_run_that_passes_with_acks_1_names_a_seed_that_loses_records_on_slow_links()
     let slow = &report["runs"][0]["slow_links"];
     assert_eq!((output.status.code(), &slow["harms"][0]["harm"]), (Some(0), &"lost".into()));
 
-    let options = format!("--seed {} --set latency=20ms..60ms", slow["harms"][0]["seed"]);
+    let options = format!(
+        "--seed {} --set 'latency=20ms..60ms and arrivals=random'",
+        slow["harms"][0]["seed"]
+    );
     let again = shell(&format!("faultline run mine.toml {options} --no-experiments"), &here);
     assert_eq!(again.status.code(), Some(1));
 }

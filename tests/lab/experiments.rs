@@ -255,7 +255,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
             "one-replica-crash",
             Harm::WriteOutage,
             "without a leader (replicas [1])",
-            "replication.factor=3",
+            "replication-factor=3",
         ),
         ("pool-reorders-keys", Harm::Reordered, "workers=8", "workers=1"),
         ("lag-beyond-retention", Harm::Skipped, "(retention.ms)", "retention.ms=600000"),
@@ -267,7 +267,7 @@ fn situations_from_public_reports_get_their_cause_and_their_remedy() {
         ),
         ("hot-partition", Harm::ProcessingDelay, "sends had the key \"big-", "keys=1000"),
         ("no-key-no-order", Harm::Overtaken, "without a common key", "keys=1"),
-        ("slow-log-recovery", Harm::Failed, "began log recovery", "replication.factor=3"),
+        ("slow-log-recovery", Harm::Failed, "began log recovery", "replication-factor=3"),
     ];
     in_parallel(cases, |(name, harm, cause, remedy)| {
         let (file, text) = shipped()

@@ -151,7 +151,7 @@ fn only_the_harm_that_was_asked_about_gets_experiments() {
     let answer = printed(&report);
     assert_eq!(report.modes[0].needs, Some(vec![2]), "{answer}");
     assert!(report.modes[1..].iter().all(|it| it.needs.is_none()), "{answer}");
-    assert!(answer.contains("Fix replication.factor=3 for b"), "{answer}");
+    assert!(answer.contains("Fix replication-factor=3 for b"), "{answer}");
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn more_replicas_keep_those_that_a_file_lists() {
         cluster = { brokers = 4, racks = ['a', 'a', 'b', 'c'] }
         topic = [{ name = 't', replicas = [[1], [4]] }]
         workload = [{ kind = 'produce', topic = 't', records = 1, acks = 'all' }]";
-    let set = ["replication.factor=3".to_owned()];
+    let set = ["replication-factor=3".to_owned()];
     let (_, changed) = with_overrides(&read(text), text, &set).unwrap();
     assert_eq!(changed.variants[0].topics[0].replicas, [[1, 3, 4], [4, 1, 3]]);
 }
@@ -355,7 +355,7 @@ fn more_replicas_and_more_brokers_can_be_set_in_either_order() {
         cluster.brokers = 2
         topic = [{ name = 't', replicas = [[2]] }]
         workload = [{ kind = 'produce', topic = 't', records = 1, acks = 'all' }]";
-    for set in ["replication.factor=3 and brokers=3", "brokers=3 and replication.factor=3"] {
+    for set in ["replication-factor=3 and brokers=3", "brokers=3 and replication-factor=3"] {
         let (_, changed) = with_overrides(&read(text), text, &[set.to_owned()]).unwrap();
         assert_eq!(changed.variants[0].topics[0].replicas, [[2, 3, 1]]);
     }

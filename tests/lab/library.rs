@@ -4,16 +4,17 @@
 use std::time::Duration;
 
 use faultline_sim::{
-    Acks, Builder, Commit, Consumer, Fault, Metric, Producer, Scenario, Target, Topic,
+    Acks, Builder, Commit, Consumer, End, Expect, Fault, Metric, Producer, Scenario, Target, Topic,
 };
 
 #[path = "../../examples/schedules.rs"]
 mod schedules;
 
 fn shop() -> Builder {
-    Builder::new(Duration::from_secs(3))
+    Builder::new()
+        .duration(Duration::from_secs(3))
         .topic(Topic::new("orders"))
-        .producer(Producer::new("orders").records(10).per_second(50))
+        .producer(Producer::new("orders").records(10).rate(50))
 }
 
 #[test]
@@ -65,9 +66,9 @@ fn every_typed_fault_and_target_is_one_of_a_scenario() {
         Fault::crash(Broker(1)),
         Fault::power_loss(Brokers),
         Fault::controlled_shutdown(Leader("orders", 0)),
-        Fault::pause(Followers("orders", 0)),
+        Fault::pause(Follower("orders", 0)),
         Fault::isolate(Client("producer-1")),
-        Fault::partition(Broker(1), Followers("orders", 0)),
+        Fault::partition(Broker(1), Follower("orders", 0)),
         Fault::delay(Broker(1), Brokers, second).within(second..2 * second),
     ];
     for fault in faults {
@@ -79,23 +80,25 @@ fn every_typed_fault_and_target_is_one_of_a_scenario() {
 fn a_typed_consumer_skips_or_repeats_by_the_moment_of_its_commit() {
     let second = Duration::from_secs(1);
     let harm = |commit, partitions| {
-        let consumer = Consumer::new("orders").members(1).processing(second / 5).commit(commit);
+        let consumer = Consumer::new("orders").clients(1).processing(second / 5).commit(commit);
         let consumer = consumer.config("session.timeout.ms", 6000);
-        let scenario = Builder::new(30 * second)
+        let scenario = Builder::new()
+            .duration(30 * second)
             .topic(Topic::new("orders").partitions(partitions).config("min.insync.replicas", 2))
             .producer(
                 Producer::new("orders")
                     .records(50 * u64::from(partitions))
-                    .per_second(400)
+                    .rate(400)
                     .acks(Acks::All),
             )
-            .consumer(consumer.clone().crashes_at(8 * second))
+            .consumer(consumer.clone().end(End::Crash).end_at(8 * second))
             .consumer(consumer);
         let run = scenario.build().unwrap().run();
         [Metric::Skipped, Metric::Reprocessed].map(|metric| run.metric(metric).unwrap() > 0)
     };
     for partitions in [1, 4] {
-        let harms = [Commit::Before, Commit::After, Commit::Auto].map(|it| harm(it, partitions));
+        let harms =
+            [Commit::Before, Commit::After, Commit::Automatic].map(|it| harm(it, partitions));
         assert_eq!(harms, [[true, false], [false, true], [false, true]], "{partitions}");
     }
 }
@@ -145,6 +148,95 @@ fn a_builder_takes_any_setting_as_toml() {
         .unwrap();
     assert_eq!(scenario.variants(), ["-"]);
     assert!(scenario.to_string().contains(r#""min.insync.replicas" = 2"#), "{scenario}");
+}
+
+#[test]
+fn toml_replaces_the_defaults_of_the_last_item() {
+    let scenario = Builder::new()
+        .toml("duration = '4s'")
+        .topic(Topic::new("orders"))
+        .producer(Producer::new("orders").acks(Acks::All))
+        .toml("rate = 0.5")
+        .consumer(Consumer::new("orders"))
+        .toml("config = { 'auto.offset.reset' = 'none' }\n[cluster]\nbrokers = 4");
+
+    let text = scenario.build().unwrap().to_string();
+    for part in ["records = 2\n", "rate = 0.5", r#""auto.offset.reset" = "none""#, "brokers = 4"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn a_producer_with_a_rate_sends_for_the_whole_run() {
+    let late = Fault::crash(Target::Broker(1)).at(Duration::from_secs(80));
+    let shop = Builder::new().topic(Topic::new("orders"));
+    let shop = shop.producer(Producer::new("orders").rate(2).acks(Acks::All));
+    let sent = |shop: Builder| shop.build().unwrap().run().metric(Metric::Sent);
+    assert_eq!([sent(shop.clone()), sent(shop.clone().fault(late))], [Some(120), Some(200)]);
+
+    // The load also outlasts a fault in TOML, the end of a member, and a producer with `records`.
+    let in_toml = "[[fault]]\nat = '70s'\ndo = 'crash'\ntarget = 'broker(1)'\nfor = '10s'";
+    let member = Consumer::new("orders").end(End::Crash).end_at(Duration::from_secs(80));
+    let finite = Producer::new("orders").rate(1).records(100).acks(Acks::All);
+    assert_eq!(sent(shop.clone().toml(in_toml)), Some(200));
+    assert_eq!(sent(shop.clone().consumer(member)), Some(200));
+    assert_eq!(sent(shop.producer(finite)), Some(300));
+}
+
+#[test]
+fn without_expectations_a_skipped_record_is_explained_before_the_wait() {
+    let second = Duration::from_secs(1);
+    let run = Builder::new()
+        .topic(Topic::new("orders"))
+        .producer(Producer::new("orders").rate(4).acks(Acks::All))
+        .consumer(Consumer::new("orders").commit(Commit::Before))
+        .toml("processing = '200ms'")
+        .fault(Fault::crash(Target::Client("consumer-1")).at(second / 10 + second).lasting(second))
+        .build()
+        .unwrap()
+        .run();
+    assert!(run.metric(Metric::Stall) > Some(40_000), "{run}");
+    assert!(run.to_string().contains("Why (skipped): commit before processing"), "{run}");
+}
+
+#[test]
+fn typed_expectations_join_those_in_toml() {
+    let both =
+        shop().toml("[expect]\n'*' = { sent = 9 }").expect(Expect::at_most(Metric::Acked, 9));
+    let problems = both.clone().build().unwrap().variant("acks=1").unwrap().run().check();
+    assert!(problems.is_err_and(|it| it.contains("sent == 9") && it.contains("acked <= 9")));
+
+    let twice = both.expect(Expect::none(Metric::Sent)).build().unwrap_err();
+    assert_eq!(twice.to_string(), "`sent` has two expectations for \"*\": keep one");
+}
+
+#[test]
+fn a_table_without_a_fault_does_not_pass() {
+    let shop = shop().toml("acks = 'all'\n[tolerate]\nkinds = ['member-crash']");
+    let table = faultline_sim::incidents(&shop.expect(Expect::none(Metric::Lost)).build().unwrap());
+    let error = table.unwrap().check().unwrap_err().to_string();
+    assert!(error.ends_with("Not passed: no fault took effect."), "{error}");
+}
+
+#[test]
+fn a_setting_keeps_the_seed_and_the_chosen_variant() {
+    let chosen = shop().build().unwrap().variant("acks=1").unwrap().with_seed(7);
+    let changed = chosen.set("replication-factor", 2).unwrap();
+    assert_eq!(changed.variants(), ["acks=1"]);
+    assert!(changed.to_string().contains("seed = 7"), "{changed}");
+    assert!(chosen.set("ack", 1).unwrap_err().to_string().contains("acks"));
+}
+
+#[test]
+fn the_faults_of_a_file_can_be_read_and_used_again() {
+    let own = "[[fault]]\nwhen = 'acked(orders) >= 5'\ndo = 'slow-cpu'\ntarget = 'broker(2)'\n\
+               by = '5ms'\nfor = '1s'";
+    let first = shop().toml(own).build().unwrap();
+    let [fault] = &first.faults()[..] else { panic!("{first}") };
+
+    assert!(fault.aims_at(Target::Broker(2)));
+    assert_eq!((fault.action(), fault.start()), ("slow-cpu", None));
+    assert_eq!(shop().fault(fault.clone()).build().unwrap().to_string(), first.to_string());
 }
 
 /// This file would not link if the library set an allocator.

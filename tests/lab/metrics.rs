@@ -52,7 +52,7 @@ fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
             "applications/outbox-resends",
             Metric::WriteOutage,
             29..43,
-            &[Harm::WriteOutage, Harm::CommitOutage, Harm::Reordered],
+            &[Harm::WriteOutage, Harm::Reordered, Harm::CommitOutage],
         ),
         ("disks/disk-filled-by-others", Metric::WriteOutage, 578..882, &[Harm::Failed]),
         ("groups/offsets-on-dead-broker", Metric::Stall, 110..190, &[Harm::Stall]),

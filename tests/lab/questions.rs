@@ -106,7 +106,7 @@ fn a_client_that_hangs_gets_a_tested_fix() {
     let mut hung = run(HANG, 0);
     investigate(&read(HANG), 0, HANG, &mut hung, Budget::RUN);
     let remedy = answer(&hung, Language::English).remedy.expect("more replicas help");
-    assert!(remedy.starts_with("replication.factor=3"), "{remedy}");
+    assert!(remedy.starts_with("replication-factor=3"), "{remedy}");
 }
 
 #[test]
@@ -136,8 +136,9 @@ fn expected_harm_leads_and_so_does_the_harm_in_which_variants_differ() {
     assert_eq!(run(DUPLICATES, 0).harms[0].kind, Harm::Duplicated);
 
     let mut runs = [0, 1].map(|variant| run(without_expectations(DUPLICATES), variant));
-    assert_eq!(runs[0].harms[0].kind, Harm::WriteOutage);
+    assert_eq!(runs[0].question, None);
     ask_for_difference(&mut runs);
+    assert_eq!(runs[0].question.and_then(|question| question.harm), Some(Harm::Duplicated));
     assert_eq!(runs[0].harms[0].kind, Harm::Duplicated);
 }
 

@@ -32,7 +32,9 @@ const LIMITS: [&str; 9] = [
 pub fn table_until(scenario: &Scenario, last: impl Fn(&Row) -> bool + Sync) -> Table {
     let is_done = AtomicBool::new(false);
     let pool = |jobs: usize, job: &(dyn Fn(usize) + Sync)| {
-        (0..jobs).take_while(|_| !is_done.load(Ordering::Relaxed)).for_each(job);
+        for index in (0..jobs).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+            job(index);
+        }
     };
 
     let mut table = Table::new(scenario, 0).expect("it has clients and limits");
@@ -68,20 +70,25 @@ fn asking(mut service: Service, limits: &[&str]) -> Service {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn one_more_limit_never_turns_a_failure_into_a_pass() {
     check_on(sample(2, 1..=SERVICES), &[Settings::Any], |service| {
-        let first = dice(&service) / 2 % 3;
-        let second = (first + 1 + dice(&service) / 6 % (LIMITS.len() - 1)) % LIMITS.len();
-        let [mut one, mut two] = [&[LIMITS[first]][..], &[LIMITS[first], LIMITS[second]]]
-            .map(|limits| asking(service.clone(), limits));
-        one.faults.clear();
-        two.faults.clear();
+        let first = dice(&service) / 2 % 7;
+        let second = (first + 1 + dice(&service) / 14 % (LIMITS.len() - 1)) % LIMITS.len();
+        let with = |limits: &[&str]| {
+            let mut asked = asking(service.clone(), limits);
+            asked.faults.clear();
+            asked
+        };
 
-        if !fails(&one) {
-            Finding::NotApplicable
-        } else if fails(&two) {
-            Finding::Holds
-        } else {
-            Finding::Broken(two, format!("it fails without `{}`", LIMITS[second]))
+        // Many services meet their first limit. None meets this one.
+        let mut limits = [LIMITS[first], "stall = '< 2s'"].into_iter();
+        let Some(broken) = limits.find(|limit| fails(&with(&[limit]))) else {
+            return Finding::NotApplicable;
+        };
+
+        let both = with(&[broken, LIMITS[second]]);
+        if fails(&both) {
+            return Finding::Holds;
         }
+        Finding::Broken(both, format!("it fails without `{}`", LIMITS[second]))
     });
 }
 
@@ -147,12 +154,16 @@ fn the_row_without_faults_agrees_with_the_run_of_the_same_load() {
     });
 }
 
-/// A partial cut keeps clients waiting for as long as it lasts, under any settings.
+/// A partial cut keeps clients waiting for as long as it lasts, under any settings. So does the
+/// failure of a producer's own rack.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
     check_on(sample(2, 1..=SERVICES), &[Settings::Textbook], |service| {
-        let limits_waits = (dice(&service) / 2).is_multiple_of(2);
+        // The model of franz-go can keep connecting to a dead leader until that returns. Nobody has
+        // yet compared this with the library itself: `tests/fixtures/franz-go-waits.toml` shows it.
+        let has_franz_go = service.text().contains("franz-go");
+        let limits_waits = (dice(&service) / 2).is_multiple_of(2) && !has_franz_go;
         let mut limits = LIMITS[..3].to_vec();
         if limits_waits {
             limits.extend(["failed = 0", "write-outage = '< 2m'", "processing-delay = '< 3m'"]);
@@ -164,7 +175,15 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
             service.tolerate += "\nkinds = ['-partial-cut']";
         }
 
-        let table = table_until(&service.scenario(), |_| false);
+        let mut scenario = service.scenario();
+        if limits_waits {
+            let variant = &mut scenario.variants[0];
+            for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
+                variant.cluster.client_racks.remove(&producer.name);
+            }
+        }
+
+        let table = table_until(&scenario, |_| false);
         if let Some(row) = table.rows.iter().find(|row| row.result == IncidentResult::NotReached) {
             return Finding::Broken(service, row.title.say(Language::English) + " is not reached");
         }

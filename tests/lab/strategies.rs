@@ -4,8 +4,9 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use faultline_sim::{
-    Acks, Builder, Cluster, Consumer, Fault, FaultKind, Metric, Producer, Profile, Scenario,
-    Target, Tolerate, Topic, clusters, faults, loads, saved, scenarios, schedules, schedules_for,
+    Acks, Builder, Cluster, Commit, Consumer, Expect, Fault, FaultKind, IncidentResult, Metric,
+    Producer, Profile, Scenario, Target, Tolerate, Topic, clusters, faults, incidents, loads,
+    saved, scenarios, schedules, schedules_for,
 };
 use faultline_testkit::{sample, sample_size};
 use proptest::collection::vec;
@@ -46,11 +47,14 @@ fn from_its_file(failure: &Scenario) -> Scenario {
 
 fn orders(cluster: Cluster) -> Builder {
     let replicas = cluster.broker_count().min(3);
-    Builder::new(TIME).cluster(cluster).topic(Topic::new("orders").replicas(replicas))
+    Builder::new()
+        .duration(TIME)
+        .cluster(cluster)
+        .topic(Topic::new("orders").replication_factor(replicas))
 }
 
 fn shop(cluster: Cluster) -> Builder {
-    orders(cluster).producer(Producer::new("orders").records(17).acks(Acks::Leader))
+    orders(cluster).producer(Producer::new("orders").records(17).acks(Acks::One))
 }
 
 #[test]
@@ -104,10 +108,10 @@ fn a_drawn_setup_shrinks_within_its_strategy_and_its_faults_within_the_tolerated
     let setups = (clusters(3..=3), loads("orders", Acks::All))
         .prop_map(move |(cluster, load)| tolerant(orders(cluster).load(load)));
     let drawn = schedules_for(setups, Profile::Storage);
-    let failure = smallest(config(1), drawn, |scenario| scenario.fault_count() > 0);
+    let failure = smallest(config(1), drawn, |scenario| !scenario.faults().is_empty());
 
     let text = failure.to_string();
-    assert_eq!(failure.fault_count(), 1, "{text}");
+    assert_eq!(failure.faults().len(), 1, "{text}");
     for line in ["brokers = 3", "records = 1", r#"do = "power-loss""#] {
         assert_eq!(text.lines().filter(|other| *other == line).count(), 1, "{line} in\n{text}");
     }
@@ -131,9 +135,10 @@ fn each_part_shrinks_to_the_simplest_value_that_fails() {
 #[test]
 fn schedules_draw_the_incidents_and_find_a_leader_that_acknowledges_alone() {
     let tolerate = Tolerate::machines(1).kinds(&[FaultKind::PartialCut, FaultKind::LostDisk]);
-    let own = Builder::new(40 * TIME)
+    let own = Builder::new()
+        .duration(40 * TIME)
         .topic(Topic::new("orders").config("min.insync.replicas", 1))
-        .producer(Producer::new("orders").records(160).per_second(2).acks(Acks::All))
+        .producer(Producer::new("orders").records(160).rate(2).acks(Acks::All))
         .tolerate(tolerate);
 
     // Only an incident waits until a record is sent.
@@ -142,7 +147,8 @@ fn schedules_draw_the_incidents_and_find_a_leader_that_acknowledges_alone() {
     let drawn = schedules(&own.build().unwrap(), Profile::All).prop_filter("random", is_incident);
     let config = ProptestConfig { max_shrink_iters: 0, ..config(1) };
     let failure = smallest(config, drawn.boxed(), |scenario| scenario.run().lost() > 0);
-    assert_eq!(failure.fault_kinds(), [FaultKind::PartialCut, FaultKind::LostDisk]);
+    let kinds = Vec::from_iter(failure.faults().iter().filter_map(Fault::kind));
+    assert_eq!(kinds, [FaultKind::PartialCut, FaultKind::LostDisk]);
 }
 
 #[test]
@@ -152,7 +158,7 @@ fn a_fault_of_a_rack_a_controller_or_a_coordinator_can_be_inspected_and_takes_ef
         let fault = Fault::crash(target).at(TIME / 4).lasting(TIME / 2);
         assert!(fault.aims_at(target) && !fault.aims_at(Target::Brokers));
         assert_eq!((fault.action(), fault.length()), ("crash", Some(TIME / 2)));
-        assert_eq!(fault.start(), TIME / 4..=TIME / 4);
+        assert_eq!(fault.start(), Some(TIME / 4..=TIME / 4));
 
         let builder = shop(Cluster::new(3).racks(&zones).controller_racks(&zones));
         let builder = builder.consumer(Consumer::new("orders").group("billing")).fault(fault);
@@ -163,9 +169,9 @@ fn a_fault_of_a_rack_a_controller_or_a_coordinator_can_be_inspected_and_takes_ef
 #[test]
 fn the_typed_history_agrees_with_the_metrics() {
     let run = orders(Cluster::new(3))
-        .producer(Producer::new("orders").records(30).per_second(20).keys(3).acks(Acks::Leader))
+        .producer(Producer::new("orders").records(30).rate(20).keys(3).acks(Acks::One))
         .consumer(Consumer::new("orders"))
-        .fault(Fault::isolate(Target::Followers("orders", 0)).at(TIME / 4).lasting(TIME / 2))
+        .fault(Fault::isolate(Target::Follower("orders", 0)).at(TIME / 4).lasting(TIME / 2))
         .fault(Fault::power_loss(Target::Leader("orders", 0)).at(TIME / 2))
         .build()
         .unwrap()
@@ -184,7 +190,7 @@ fn the_typed_history_agrees_with_the_metrics() {
 fn any_parts_make_a_scenario_that_passes() {
     let targets = [
         Target::Leader("orders", 0),
-        Target::Followers("orders", 0),
+        Target::Follower("orders", 0),
         Target::Brokers,
         Target::Client("producer-1"),
     ];
@@ -201,7 +207,7 @@ fn the_message_names_a_file_that_replays_the_failure() {
     let drawn = vec(faults(&[Target::Brokers], TIME), 0..4)
         .prop_map(|faults| shop(Cluster::new(1)).faults(faults).build().unwrap());
     let failure = smallest(config(1), saved(drawn), |scenario| scenario.run().lost() > 0);
-    assert_eq!(failure.fault_count(), 1);
+    assert_eq!(failure.faults().len(), 1);
     assert_eq!(from_its_file(&failure).run().digest(), failure.run().digest());
     assert!(!format!("{:?}", failure.with_seed(2)).contains("Reproduce"));
 }
@@ -212,7 +218,7 @@ fn the_last_failure_is_saved_when_proptest_runs_out_of_steps() {
     for max_shrink_iters in 1..=3 {
         let config = ProptestConfig { max_shrink_iters, ..config(1) };
         let drawn = schedules(&own, Profile::Replication);
-        let failure = smallest(config, drawn, |scenario| scenario.fault_count() > 2);
+        let failure = smallest(config, drawn, |scenario| scenario.faults().len() > 2);
         assert_eq!(from_its_file(&failure).to_string(), failure.to_string());
     }
 }
@@ -231,4 +237,125 @@ fn the_title_of_a_saved_failure_names_only_its_origin() {
         let text = from_its_file(&smallest(config(seed), drawn, |_| true)).to_string();
         assert_eq!(text.lines().next(), Some(title), "seed {seed}");
     }
+}
+
+const SHORT_LOAD: &str = "# No acknowledged order is lost while one machine fails.
+duration = '12s'
+topic = [{ name = 'orders', replication-factor = 3 }]
+workload = [{ kind = 'produce', topic = 'orders', records = 100, rate = 10, acks = 'all' }]
+tolerate = { machines = 1 }
+expect.'*' = { lost = 0 }
+";
+
+/// The first of proptest's 256 cases that fails its check, as it was drawn.
+fn first_failure(own: &Scenario, seed: u64) -> Option<Scenario> {
+    first_case(own, seed, |scenario| scenario.run().check().is_err())
+}
+
+/// The first of proptest's 256 cases that is wanted, as it was drawn.
+pub fn first_case(
+    own: &Scenario,
+    seed: u64,
+    is_wanted: impl Fn(&Scenario) -> bool,
+) -> Option<Scenario> {
+    let config = ProptestConfig { max_shrink_iters: 0, ..config(seed) };
+    let property = |scenario: Scenario| {
+        prop_assert!(!is_wanted(&scenario));
+        Ok(())
+    };
+    match TestRunner::new(config).run(&schedules(own, Profile::All), property) {
+        Ok(()) => None,
+        Err(TestError::Fail(_, failure)) => Some(failure),
+        Err(TestError::Abort(reason)) => panic!("{reason}"),
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_short_load_is_extended_until_a_leader_acknowledges_alone() {
+    let weak = Scenario::parse(SHORT_LOAD).unwrap();
+    assert!(first_failure(&weak, 1).is_some_and(|failure| failure.run().lost() > 0));
+    assert!(first_failure(&weak.set("min.insync.replicas", 2).unwrap(), 1).is_none());
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_group_that_commits_before_its_work_fails_and_its_saved_file_fails_for_that_reason() {
+    let shop = Builder::new()
+        .topic(Topic::new("orders").config("min.insync.replicas", 2))
+        .producer(Producer::new("orders").acks(Acks::All))
+        .consumer(Consumer::new("orders").clients(2).commit(Commit::Before))
+        .tolerate(Tolerate::machines(1))
+        .expect(Expect::shorter_than(Metric::Stall, 150 * TIME))
+        .expect(Expect::none(Metric::Skipped));
+
+    let drawn = schedules(&shop.build().unwrap(), Profile::Groups);
+    let failure = smallest(config(1), drawn, |scenario| scenario.run().check().is_err());
+    let run = from_its_file(&failure).run();
+    assert!(run.check().unwrap_err().starts_with("expected skipped == 0"), "{run}");
+    assert!(run.to_string().contains("Why: commit before processing"), "{run}");
+}
+
+#[test]
+fn a_case_on_slow_links_has_no_waits_and_the_others_do() {
+    let own = Scenario::parse(&SHORT_LOAD.replace("records = 100, rate = 10", "rate = 1")).unwrap();
+    let own = own.set("tolerate.kinds", "crash").unwrap();
+
+    let seen = std::cell::RefCell::new(std::collections::BTreeSet::new());
+    proptest!(ProptestConfig { cases: 8, ..config(1) }, |(case in schedules(&own, Profile::All))| {
+        let is_slow = case.to_string().contains("latency = \"20ms..60ms\"");
+        prop_assert_eq!(case.run().metric(Metric::WriteOutage).is_none(), is_slow);
+        seen.borrow_mut().insert(is_slow);
+    });
+    assert_eq!(seen.borrow().len(), 2);
+}
+
+#[test]
+#[should_panic(expected = "[tolerate] excludes all faults that Profile::Groups is about")]
+fn a_profile_that_the_tolerance_makes_empty_is_an_error() {
+    let own = Scenario::parse(SHORT_LOAD).unwrap();
+    assert!(!own.excluded_kinds().contains(&FaultKind::MemberCrash));
+
+    let group = "workload = [{ kind = 'produce', topic = 't', records = 1 },
+                            { kind = 'consume', topic = 't', group = 'g' }]";
+    let spared = format!(
+        "# A test.\ntopic = [{{ name = 't', replication-factor = 3 }}]\n{group}\n\
+         tolerate = {{ machines = 1, clients = ['client(producer-1)'] }}"
+    );
+    assert!(Scenario::parse(&spared).unwrap().excluded_kinds().contains(&FaultKind::MemberCrash));
+
+    let own = own.set("tolerate.kinds", "-member-crash").unwrap();
+    assert!(own.excluded_kinds().contains(&FaultKind::MemberCrash));
+    let _ = schedules(&own, Profile::Groups);
+}
+
+#[test]
+fn one_call_plays_the_incidents_and_saves_the_first_failure() {
+    let own = Scenario::parse(&SHORT_LOAD.replace("rate = 10", "rate = 2")).unwrap();
+    let own = own.set("tolerate.kinds", "partial-cut,lost-disk").unwrap();
+    let table = incidents(&own).unwrap();
+
+    let result = |name| table.rows().into_iter().find(|row| row.name == name).unwrap().result;
+    assert_eq!(result("cut-then-failure"), IncidentResult::Failed);
+    assert_eq!(result("rolling-restart"), IncidentResult::Excluded);
+
+    let message = table.check().unwrap_err().to_string();
+    let (_, file) = message.split_once("# Reproduce: faultline run ").expect(&message);
+    assert!(Scenario::load(file.trim()).unwrap().run().check().is_err());
+    incidents(&own.set("min.insync.replicas", 2).unwrap()).unwrap().check().unwrap();
+}
+
+#[test]
+fn the_history_has_the_work_and_the_commits_of_each_member() {
+    let run = shop(Cluster::new(3))
+        .consumer(Consumer::new("orders").group("billing").commit(Commit::After))
+        .build()
+        .unwrap()
+        .run();
+    let history = run.history();
+
+    assert!(history.processed.iter().map(|work| work.offset).eq(0..17));
+    let last = history.committed.last().unwrap();
+    assert_eq!((&*last.client, &*last.group, last.offset), ("consumer-1", "billing", 17));
+    assert!(history.processed.iter().all(|work| work.is_finished && work.at <= last.at));
 }

@@ -13,18 +13,20 @@ use faultline_report::{JudgedRun, Language};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Role, Scenario, with_overrides};
+use faultline_testkit::spread_sample;
 use itertools::Itertools as _;
 
 use crate::laws::service_of;
 use crate::search_laws::table_until;
+use crate::strategies::first_case;
 
 const SERVICES: usize = 4;
 
 /// One setting that breaks one limit.
-pub struct Weakening {
+struct Weakening {
     /// The argument of `--set`.
-    pub set: &'static str,
-    pub limit: &'static str,
+    set: &'static str,
+    limit: &'static str,
     /// Further settings, which the service has also without the weakening.
     context: &'static str,
     /// Lines of `[tolerate]`.
@@ -74,7 +76,7 @@ impl Weakening {
     }
 }
 
-pub const WEAKENINGS: [Weakening; 25] = [
+static WEAKENINGS: [Weakening; 25] = [
     weak("acks=1", LOST, ZONE).with("enable.idempotence=false").needs(Needs::NoTransactions),
     weak("min.insync.replicas=1", LOST, ZONE).at_first(0),
     weak("unclean.leader.election.enable=true", LOST, "racks = 3\nkinds = ['crash']").at_first(0),
@@ -92,7 +94,7 @@ pub const WEAKENINGS: [Weakening; 25] = [
     weak("auto.offset.reset=latest", SKIPPED, ZONE),
     weak("retention.ms=60000", SKIPPED, ALL_MEMBERS).with("segment.ms=20000"),
     weak("delivery.timeout.ms=5000", "failed = 0", WHOLE_ZONE).with("request.timeout.ms=4000"),
-    weak("replication.factor=2", OUTAGE, WHOLE_ZONE),
+    weak("replication-factor=2", OUTAGE, WHOLE_ZONE),
     weak("min.insync.replicas=3", OUTAGE, WHOLE_ZONE),
     weak("controller-racks=[\"a\", \"a\", \"b\"]", OUTAGE, WHOLE_ZONE)
         .needs(Needs::OwnControllers)
@@ -134,7 +136,7 @@ impl Needs {
 
 impl Weakening {
     /// The services that it fits, each as its text without and with the weakening.
-    pub fn pairs(&self) -> impl Iterator<Item = [String; 2]> {
+    fn pairs(&self) -> impl Iterator<Item = [String; 2]> {
         (1..=200).filter_map(|seed| {
             let mut service = service_of(Settings::Textbook, seed);
             service.faults.clear();
@@ -164,9 +166,9 @@ fn changed(text: &str, set: &str) -> Option<String> {
 }
 
 /// Whether the faults, the load and the links of a failed run break no limit of the safe service.
-fn is_survived(safe: &str, case: &Case) -> bool {
-    let failed = &case.scenario.variants[0];
-    let mut twin = Scenario { duration: case.scenario.duration, ..read(safe) };
+fn is_survived(safe: &str, scenario: &Scenario) -> bool {
+    let failed = &scenario.variants[0];
+    let mut twin = Scenario { duration: scenario.duration, ..read(safe) };
     let variant = &mut twin.variants[0];
     variant.faults.clone_from(&failed.faults);
     variant.expect.clone_from(&failed.expect);
@@ -186,7 +188,7 @@ fn is_survived(safe: &str, case: &Case) -> bool {
 
 /// The title of the first incident that fails for the weakness.
 fn incident_that_finds([safe, weak]: &[String; 2]) -> Option<String> {
-    let is_proof = |case: &Case| !case.failed.is_empty() && is_survived(safe, case);
+    let is_proof = |case: &Case| !case.failed.is_empty() && is_survived(safe, &case.scenario);
     let table = table_until(&read(weak), |row| row.cases.iter().any(is_proof));
     let row = table.rows.iter().find(|row| row.cases.iter().any(is_proof))?;
     Some(row.title.say(Language::English))
@@ -235,6 +237,34 @@ fn the_incidents_find_95_of_100_generated_weak_setups() {
         write_into_report(&rows);
     }
     assert!(total * 100 >= 95 * found.len(), "{total} of {}", found.len());
+}
+
+/// The library cannot play each incident in each of its moments, so it may need a few draws.
+#[test]
+#[ignore = "long; `cargo xtask test weak-setups` runs it"]
+fn within_256_cases_the_library_finds_what_the_incidents_find() {
+    let weakenings = spread_sample(4, WEAKENINGS.iter());
+
+    let examine = |weakening: &'static Weakening| {
+        let pair = weakening.pairs().next().unwrap();
+        let [safe, weak] = &pair;
+        let is_proof = |case: &faultline_sim::Scenario| {
+            case.run().check().is_err_and(|why| why.starts_with("expected"))
+                && is_survived(safe, &read(&case.to_string()))
+        };
+        let found = first_case(&faultline_sim::Scenario::parse(weak).unwrap(), 1, is_proof);
+        (weakening.set, found.is_some() || incident_that_finds(&pair).is_none())
+    };
+    let mut missed = Vec::new();
+    let collect = |(set, is_as_good): (_, bool)| {
+        println!("{set}: {}", if is_as_good { "holds" } else { "only the incidents find it" });
+        if !is_as_good {
+            missed.push(set);
+        }
+        Ok::<(), Infallible>(())
+    };
+    let Ok(()) = in_order(weakenings, cores(), examine, |_| false, collect);
+    assert_eq!(missed, [""; 0]);
 }
 
 /// Replaces the rows of the report's last table.

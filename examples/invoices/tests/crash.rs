@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
-use faultline_sim::{Record, Scenario, Test};
+use faultline_sim::{Profile, Record, Scenario, Test, schedules};
+use proptest::prelude::*;
+use proptest::test_runner::{TestError, TestRunner};
 use serde_json::{Value, json};
 
 fn test_of(file: &str) -> Test {
@@ -84,4 +86,28 @@ fn the_history_has_what_the_service_sends_reads_and_commits() {
         );
     }
     assert_eq!(Vec::from_iter(partitions), ["invoices-0", "orders-0"]);
+}
+
+/// Returns proptest's message if the program fails under some drawn faults.
+fn failure_of<F: Future<Output = ()> + 'static>(program: fn(Vec<String>) -> F) -> Option<String> {
+    let own = Scenario::load("crash.toml").unwrap().set("tolerate.machines", 1).unwrap();
+    let own = own.set("tolerate.kinds", "crash,client-crash").unwrap();
+
+    let config = ProptestConfig { cases: 64, failure_persistence: None, ..Default::default() };
+    let result = TestRunner::new(config).run(&schedules(&own, Profile::All), |scenario| {
+        let test = Test::new(scenario).program("invoices", program);
+        test.verify(every_order_has_an_invoice).run_once().check().map_err(TestCaseError::fail)
+    });
+    result.err().as_ref().map(TestError::to_string)
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+fn drawn_faults_find_the_bug_and_print_a_way_to_repeat_it() {
+    assert_eq!(failure_of(invoices::run_fixed), None);
+
+    let message = failure_of(invoices::run).expect("the bug is found");
+    let (_, rest) = message.split_once("Test::new(Scenario::load(\"").expect(&message);
+    let again = test_of(rest.split_once('"').unwrap().0).program("invoices", invoices::run);
+    assert!(again.verify(every_order_has_an_invoice).run_once().check().is_err());
 }

@@ -126,7 +126,10 @@ impl Trial {
     fn add(&mut self, case: &Case, incident: Option<Title>) {
         let loss = case.failed.iter().find(|cell| cell.is_loss());
         let Some(failed) = loss.or(case.failed.first()) else {
-            self.unjudged += 1;
+            // Only records are asked about, and such a run has kept them.
+            if !case.is_harmless_defect {
+                self.unjudged += 1;
+            }
             return;
         };
 

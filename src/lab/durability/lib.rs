@@ -31,7 +31,7 @@ use std::time::Duration;
 
 pub use choice::{Breach, Choice, Incidents, Step, Trial};
 pub use cluster::Cluster;
-use cluster::{FLUSH, MIN_ISR_2, SETTINGS, WITHOUT_ELR};
+use cluster::{AS_WRITTEN, FLUSH, MIN_ISR_2, SETTINGS, WITHOUT_ELR};
 use columns::{INCIDENTS, LEADER_ALONE, LOAD_S, Targets, stretch};
 pub use defect::Loss;
 use faultline_explore::{Explored, Options, Outcome, Space};
@@ -174,6 +174,15 @@ impl Run {
 }
 
 impl Results {
+    /// Whether every trial has a result. That of a user's own settings also needs some evidence.
+    pub fn is_judged(&self) -> bool {
+        let mut trials = self.choices.iter().flat_map(Choice::all_trials);
+        trials.all(|trial| {
+            let lacks_evidence = trial.setting == AS_WRITTEN && trial.survived == 0;
+            trial.breach.is_some() || (trial.unjudged == 0 && !lacks_evidence)
+        })
+    }
+
     /// Whether a user's file loses more records than it allows, with its own settings.
     pub fn loses_as_written(&self) -> bool {
         let mut own = self.choices.iter().filter_map(|choice| choice.as_written.as_ref());

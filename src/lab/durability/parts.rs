@@ -9,7 +9,7 @@ use itertools::Itertools as _;
 
 use super::advice::breach_file;
 use super::report::Words;
-use super::{Cell, Choice, Incidents, Plan, Trial};
+use super::{Cell, Choice, Incidents, Plan, Situation, Trial};
 
 /// Like all progress, these lines are in English.
 const WORDS: Words = Words { language: Language::English };
@@ -39,7 +39,10 @@ impl Plan {
         trial: &Trial,
         out: &OutputFolder,
     ) -> io::Result<String> {
-        let subject = format!("{} in {}", settings_of(&trial.setting), choice.situation.name());
+        let mut subject = settings_of(&trial.setting);
+        if choice.situation != Situation::Yours {
+            subject += &format!(" in {}", choice.situation.name());
+        }
         let Some(breach) = &trial.breach else {
             let survived = count(trial.survived, "run");
             return Ok(format!(

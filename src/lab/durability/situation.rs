@@ -167,14 +167,15 @@ impl Plan {
         Scenario { title: claim.to_owned(), duration: Some(duration), ..scenario }
     }
 
-    /// The user's scenario with its own settings, and only its limits on records. `None` if the
-    /// file has no `[tolerate]`, or leaves its settings to a matrix.
+    /// The user's scenario with its own settings, and only its limits on lost records. `None` if
+    /// the file has no `[tolerate]`, or leaves its settings to a matrix.
     pub(crate) fn as_written(&self) -> Option<Scenario> {
         let demand = self.demand.as_ref().filter(|demand| demand.has_setting)?;
         let mut scenario = self.written.clone();
         scenario.title = "Your cluster keeps its records within [tolerate].".to_owned();
         scenario.variants[0].tolerance = Some(demand.tolerance.clone());
-        scenario.variants[0].expect.clone_from(&demand.limits);
+        scenario.variants[0].expect =
+            demand.limits.iter().filter(|it| is_about_loss(it)).cloned().collect();
         Some(scenario)
     }
 

@@ -336,7 +336,6 @@ fn spellings(edit: &Edit, variant: &Variant) -> Vec<String> {
     let spellings = edit.clients(variant).map(|client| client.spell(key, value));
     let spellings = spellings.sorted().dedup().collect_vec();
     if spellings.is_empty() || !edit.is_property() {
-        let key = key.replace("replication-factor", "replication.factor");
         return vec![format!("{key}={value}")];
     }
     spellings

@@ -1,7 +1,7 @@
 //! A run whose faults harmed no record may only have been lucky. This repeats it on the next seeds.
 
 use faultline_scenario::hardware::format_latency;
-use faultline_scenario::{Reduction, Scenario};
+use faultline_scenario::{Reduction, Scenario, with_overrides};
 use faultline_verdict::{FurtherSeeds, Harm, JudgedRun, SlowLinks};
 
 use crate::lab::{Budget, Difference, Lab, Resources};
@@ -38,26 +38,32 @@ pub fn try_further_seeds(
     if found.seeds > 1 || !found.unfinished.is_empty() { Some(found) } else { None }
 }
 
-/// Runs the variant of `report` on slow links, where only harm to records counts. A run that is too
-/// large for the budget gets its thin copy. Returns `None` if no seed has shown anything.
+/// Runs the variant of `report` on slow links, where only harm to records counts. `text` is the
+/// file of the `scenario`. Returns `None` if no seed has shown anything.
 pub fn try_slow_links(
-    scenario: &Scenario,
+    (scenario, text): (&Scenario, &str),
     variant: usize,
     report: &JudgedRun,
     resources: Resources,
 ) -> Option<SlowLinks> {
-    let mut scenario = with_only(scenario, variant);
-    let only = &mut scenario.variants[0];
-    let latency = only.slow_latency();
-    if only.cluster.link.latency == latency {
+    let own = &scenario.variants[variant];
+    let is_on_copy = !resources.budget.is_enough_for(report);
+    let thin = if is_on_copy { Some(Reduction::all_of(own).into_iter().next()?) } else { None };
+    let thinned = |it: Scenario| thin.as_ref().map_or(it.clone(), |thin| thin.apply(&it));
+
+    let latency = thinned(with_only(scenario, variant)).variants[0].slow_latency();
+    if latency == own.cluster.link.latency {
         return None;
     }
-    only.cluster.link.latency = latency;
 
-    let is_on_copy = !resources.budget.is_enough_for(report);
-    if is_on_copy {
-        scenario = Reduction::all_of(only).first()?.apply(&scenario);
+    // A fault at a round time meets evenly spaced records in the same phase on every seed.
+    let mut set = vec![format!("latency={}", format_latency(latency))];
+    if own.producers().all(|(_, load, _)| load.rate.is_some()) {
+        set.push("arrivals=random".to_owned());
     }
+    let (_, slow) = with_overrides(scenario, text, &set).ok()?;
+    let variant = slow.variants.iter().position(|it| it.label() == report.label)?;
+    let scenario = thinned(with_only(&slow, variant));
 
     let budget = resources.budget.part(1, 2);
     let mut lab = Lab::open(&scenario, report.seed, None, Resources { budget, ..resources });
@@ -72,7 +78,7 @@ pub fn try_slow_links(
     if seeds == 0 {
         return None;
     }
-    Some(SlowLinks { latency: format_latency(latency), is_on_copy, seeds, harms })
+    Some(SlowLinks { latency: format_latency(latency), set, is_on_copy, seeds, harms })
 }
 
 /// Counts the seeds with these numbers, until the budget is spent.

@@ -75,7 +75,7 @@ fn two_faults_that_each_suffice_are_both_named_and_a_harmless_one_is_not() {
     assert_eq!(report.remedy, None, "no setting reaches an isolated producer");
 
     let lines = tried(&report, Language::English);
-    assert!(lines.iter().any(|line| line.starts_with("- replication.factor=3: ")), "{lines:?}");
+    assert!(lines.iter().any(|line| line.starts_with("- replication-factor=3: ")), "{lines:?}");
     assert!(printed(&report).contains("Advice See `faultline help "), "{}", printed(&report));
 }
 
@@ -84,7 +84,7 @@ fn more_replicas_come_before_an_fsync_and_need_more_brokers() {
     let text = SINGLE.replace("brokers = 3", "brokers = 1")
         + &fault("3s", "power-loss", "leader(orders-0)", "1s");
     let report = investigated(&text, Budget::RUN);
-    assert_eq!(fix(&report), Some("brokers=3 and replication.factor=3"));
+    assert_eq!(fix(&report), Some("brokers=3 and replication-factor=3"));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_file_may_begin_with_the_table_that_a_remedy_replaces() {
     for table in ["[matrix]\n'linger.ms' = [5]", "[expect]\n'*' = { lost = 0 }"] {
         let text = SINGLE.replace("[cluster]", &format!("{table}\n[cluster]")) + &crash;
         let report = investigated(&text, Budget::RUN);
-        assert_eq!(fix(&report), Some("replication.factor=3"), "{table}");
+        assert_eq!(fix(&report), Some("replication-factor=3"), "{table}");
     }
 }
 

@@ -59,7 +59,7 @@ pub struct Changes {
     has_other_load: bool,
     /// The file gives a number of records, and the run has more.
     has_more_records: bool,
-    /// The load may end while a fault of the search lasts.
+    /// The file's rates would continue, and the run ends them at its `duration`.
     ends_load_early: bool,
     is_random: bool,
     holds_producer: bool,
@@ -115,15 +115,27 @@ impl Changes {
         }
     }
 
-    /// The same for an expectation. Slow links show whether records are harmed, but not how many.
+    /// The same for an expectation.
     pub fn excuses(self, expected: &Expectation) -> Option<NotJudged> {
-        if self.has_slow_links && !forbids_harm(expected) {
+        if self.has_slow_links && !limits_harm(expected) {
             return Some(NotJudged::SlowLinks);
         }
         if self.has_other_load && !holds_for_any_length(expected) {
             return Some(NotJudged::Load);
         }
         self.hides(expected.metric.parse().ok()?)
+    }
+
+    /// A weaker limit that the run can judge in place of one that it cannot.
+    ///
+    /// `processing-delay` includes the wait of a producer that was held. A `stall` does not, and
+    /// one beyond the limit has delayed some record for longer, as behind an open transaction.
+    pub(crate) fn stand_in(self, expected: &Expectation) -> Option<Expectation> {
+        let stall = Expectation { metric: Metric::Stall.name().to_owned(), ..expected.clone() };
+        let is_delay =
+            expected.metric == Metric::ProcessingDelay.name() && is_upper_limit(expected);
+        let can_stand_in = self.excuses(expected).is_some() && self.excuses(&stall).is_none();
+        if is_delay && can_stand_in { Some(stall) } else { None }
     }
 
     /// Removes the expectations that are unchecked only because the search has given a group more
@@ -283,7 +295,9 @@ impl Setup {
         let end = load::end_of_load(scenario);
         let is_longer = self.base.gives_records && end > self.own_end;
         let changes = match self.conditions {
-            Conditions::OwnLoad => Changes { ends_load_early: true, ..Changes::default() },
+            Conditions::OwnLoad => {
+                Changes { ends_load_early: !self.base.gives_records, ..Changes::default() }
+            }
             Conditions::LongLoad | Conditions::SlowLinks => Changes {
                 has_slow_links: self.conditions == Conditions::SlowLinks,
                 has_other_load: self.is_paced || end != self.own_end,
@@ -295,6 +309,26 @@ impl Setup {
     }
 }
 
+/// The user's scenario with the faults of a `failed` run, and with a load as long as that had.
+/// Without `conditions`, it keeps its own load, links and duration. `None` if it is invalid.
+pub(crate) fn with_faults_of(
+    own: &Scenario,
+    conditions: Option<Conditions>,
+    (failed, before): (&Scenario, Changes),
+) -> Option<(Scenario, Changes)> {
+    let setup = Setup::new(own, conditions.unwrap_or(Conditions::OwnLoad))?;
+    let mut scenario = setup.base.clone();
+    scenario.variants[0].faults.clone_from(&failed.variants[0].faults);
+    if conditions.is_some() {
+        setup.fit_load(&mut scenario, load::end_of_load(failed));
+        scenario.duration = failed.duration;
+        scenario.variants[0].cluster.writeback = failed.variants[0].cluster.writeback;
+    }
+
+    let changes = Changes { is_random: before.is_random, ..setup.changes(&scenario) };
+    Some((reparsed(&judged(scenario, changes))?, changes))
+}
+
 /// A scenario with its own faults and its own load, on slow links. `own` has one variant.
 pub(crate) fn on_slow_links(own: &Scenario) -> Option<(Scenario, Changes)> {
     let mut slow = slowed(own, load::is_large(&own.variants[0]));
@@ -304,14 +338,17 @@ pub(crate) fn on_slow_links(own: &Scenario) -> Option<(Scenario, Changes)> {
 
 /// Slow links cannot carry a large load, and need none for its races.
 fn slowed(scenario: &Scenario, is_large: bool) -> Scenario {
-    let mut slow = with_only_harm(scenario);
-    let variant = &mut slow.variants[0];
-    variant.cluster.link.latency = variant.slow_latency();
-
-    match Reduction::all_of(variant).first() {
-        Some(thin) if is_large => thin.apply(&slow),
-        Some(_) | None => slow,
+    let mut slow = scenario.clone();
+    if is_large && let Some(thin) = Reduction::all_of(&scenario.variants[0]).first() {
+        slow = thin.apply(&slow);
     }
+
+    // The limits are not scaled, because the links bring back the records in flight.
+    let variant = &mut slow.variants[0];
+    variant.expect.clone_from(&scenario.variants[0].expect);
+    variant.expect.retain(limits_harm);
+    variant.cluster.link.latency = variant.slow_latency();
+    slow
 }
 
 /// The scenario with only the expectations that [forbid harm](forbids_harm) to records.
@@ -344,7 +381,11 @@ pub fn largest_random_load(own: &Scenario) -> Option<Scenario> {
 /// Whether random schedules get another load and other links. Without `[tolerate]`, their faults
 /// are short. The results of a user's program and of a mirror depend on the file's load.
 fn can_fit(variant: &Variant) -> bool {
-    variant.tolerance.is_some() && variant.mirror.is_none() && !variant.has_commands()
+    variant.tolerance.is_some() && variant.mirror.is_none() && !has_programs(variant)
+}
+
+pub(crate) fn has_programs(variant: &Variant) -> bool {
+    variant.has_commands() || variant.workloads.iter().any(|client| client.program().is_some())
 }
 
 /// The scenario with the load of its longest incident.
@@ -357,12 +398,32 @@ fn longest(scenario: &Scenario) -> Scenario {
 }
 
 fn judged(mut scenario: Scenario, changes: Changes) -> Scenario {
-    scenario.variants[0].expect.retain(|expected| changes.excuses(expected).is_none());
+    let expect = &mut scenario.variants[0].expect;
+    let stand_ins = Vec::from_iter(expect.iter().filter_map(|it| changes.stand_in(it)));
+    expect.retain(|expected| changes.excuses(expected).is_none());
+
+    // A file has one limit for each metric, so the stricter one stays.
+    for new in stand_ins {
+        let is_alike = |it: &&mut Expectation| {
+            (&it.metric, &it.topic, &it.group) == (&new.metric, &new.topic, &new.group)
+        };
+        match expect.iter_mut().find(is_alike) {
+            Some(known) if new.value < known.value => *known = new,
+            Some(_) => {}
+            None => expect.push(new),
+        }
+    }
     scenario
 }
 
+/// Whether an expectation is an upper limit on harm to records, or on a failed check.
+fn limits_harm(expected: &Expectation) -> bool {
+    let metric = expected.metric.parse::<Metric>().ok();
+    metric.is_none_or(Metric::is_harm_to_records) && is_upper_limit(expected)
+}
+
 /// Whether an expectation allows no harm of some kind to records, as `lost = 0` does. Such a limit
-/// means the same under every load, and on all links.
+/// means the same under every load.
 pub fn forbids_harm(expected: &Expectation) -> bool {
     allows_no_harm(expected.metric.parse().ok(), expected.compare, expected.value)
 }
@@ -421,7 +482,7 @@ mod tests {
         assert_eq!(judged_in(OwnLoad, SHORT), "acked duplicated failed lost stall");
         assert_eq!(judged_in(LongLoad, SHORT), "duplicated failed lost stall");
         assert_eq!(judged_in(LongLoad, &counted), "duplicated lost");
-        assert_eq!(judged_in(SlowLinks, SHORT), "lost");
+        assert_eq!(judged_in(SlowLinks, SHORT), "duplicated lost");
     }
 
     #[test]
@@ -436,6 +497,13 @@ mod tests {
             let text = format!("{SHORT}\nfault = [{fault}]");
             assert_eq!(judged_in(Conditions::LongLoad, &text), judged, "{fault}");
         }
+    }
+
+    #[test]
+    fn a_stall_stands_in_for_the_processing_delay_while_a_producer_is_held() {
+        let fault = "{ at = '1s', target = 'client(producer-1)', do = 'pause', for = '9s' }";
+        let text = format!("{SHORT}\nfault = [{fault}]").replace("stall", "processing-delay");
+        assert_eq!(judged_in(Conditions::LongLoad, &text), "duplicated lost stall");
     }
 
     #[test]

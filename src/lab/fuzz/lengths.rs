@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use faultline_scenario::{
-    Expectation, Fault, OnSendError, Reduction, Timeouts, Topic, Variant, Workload,
+    Expectation, Fault, OnSendError, Reduction, Target, Timeouts, Topic, Variant, Workload,
 };
 use faultline_verdict::Metric;
 
@@ -38,6 +38,8 @@ pub struct Timer {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Subject {
     Any,
+    /// A member's session, which the fault of its rack must outlast too.
+    Member,
     Consumer,
     Producer,
 }
@@ -57,7 +59,8 @@ impl Lengths {
         let resending = variant.producers().filter(|it| it.1.on_error == OnSendError::Resend);
         let times = limits.chain(resending.map(|(.., config)| config.delivery_timeout));
         let further = times.filter(|time| *time < LENGTH_MAX).max().unwrap_or_default();
-        let servers = (long + further).max(outlasting(Subject::Any)).min(LENGTH_MAX);
+        let of_timers = outlasting(Subject::Any).max(outlasting(Subject::Member));
+        let servers = (long + further).max(of_timers).min(LENGTH_MAX);
 
         let away = variant.tolerance.as_ref().and_then(|tolerance| tolerance.clients_away);
         let of_client = |subject| away.unwrap_or(whole_seconds(servers.max(outlasting(subject))));
@@ -84,19 +87,30 @@ impl Lengths {
             Some(client) if client.load().is_some() => &mut self.producers,
             Some(_) => &mut self.consumers,
         };
-        *own = fault.duration.unwrap_or_default().max(*own);
+        let length = fault.duration.unwrap_or_default();
+        *own = length.max(*own);
+
+        if let Some(Target::Rack(rack)) = &fault.target {
+            let mut members = variant.workloads.iter().filter(|it| it.membership().is_some());
+            if members.any(|member| variant.cluster.client_racks.get(&member.name) == Some(rack)) {
+                self.consumers = length.max(self.consumers);
+            }
+        }
     }
 
-    /// The timers that faults of these lengths do not outlast. Each setting comes once, with its
-    /// shortest such time.
+    /// The timers that no fault of these lengths outlasts, except those that are switched off. Each
+    /// setting comes once.
     pub fn not_outlasted(self, variant: &Variant) -> Vec<Timer> {
-        let mut left = timers(variant);
-        left.retain(|timer| match timer.subject {
-            Subject::Any => timer.after >= self.longest(),
-            Subject::Consumer => timer.after >= self.consumers,
-            Subject::Producer => timer.after >= self.producers,
-        });
+        const OFF: Duration = Duration::from_millis(i32::MAX as u64);
 
+        let longest = |subject| match subject {
+            Subject::Any => self.longest(),
+            Subject::Member | Subject::Consumer => self.consumers,
+            Subject::Producer => self.producers.max(self.servers),
+        };
+
+        let mut left = timers(variant);
+        left.retain(|timer| (longest(timer.subject)..OFF).contains(&timer.after));
         left.sort_by_key(|timer| (timer.setting, timer.after));
         left.dedup_by_key(|timer| timer.setting);
         left.sort_by_key(|timer| timer.after);
@@ -112,7 +126,9 @@ fn timers(variant: &Variant) -> Vec<Timer> {
     let mut all = Vec::new();
     let mut add = |subject, setting, after| all.push(Timer { setting, after, subject });
     for (setting, timeout) in Timeouts::named(variant) {
-        add(Subject::Any, setting, timeout);
+        let is_of_member =
+            matches!(setting, "session.timeout.ms" | "group.consumer.session.timeout.ms");
+        add(if is_of_member { Subject::Member } else { Subject::Any }, setting, timeout);
     }
 
     let brokers = &variant.cluster.config;
@@ -248,6 +264,10 @@ mod tests {
             left.iter().any(|timer| timer.setting == "max.poll.interval.ms")
         };
         assert!(!is_named("", ""));
+
+        let brief = variant("machines = 1", "machines = 1, clients-away = '10s'");
+        let left = Lengths::of(&brief).not_outlasted(&brief);
+        assert!(left.iter().any(|timer| timer.setting == "session.timeout.ms"));
         assert!(is_named("machines = 1", "machines = 1, clients-away = '1m'"));
         assert!(is_named("'g', config = {}", "'g', config = { 'max.poll.interval.ms' = 1800000 }"));
     }

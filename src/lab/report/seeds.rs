@@ -6,7 +6,7 @@ use faultline_verdict::{ClosestSeed, HarmOnSeeds};
 use serde_json::{Value, json};
 
 use crate::answer::{found, limit_of};
-use crate::phrases::run_arguments;
+use crate::phrases::{run_arguments, set_options};
 use crate::{JudgedRun, Language};
 
 /// The most kinds of harm on further seeds that an answer names. The JSON has all.
@@ -118,7 +118,7 @@ fn slow_links(all: &[JudgedRun], language: Language) -> Option<String> {
     let command = if slow.is_on_copy {
         format!("faultline fuzz {}", run_arguments(run))
     } else {
-        format!("{} --set latency={}", command_with_seed(run, harm.seed), slow.latency)
+        command_with_seed(run, harm.seed) + &set_options(&slow.set)
     };
     let mut fields = fields_of(harm, slow.seeds, command, language);
     fields["latency"] = json!(slow.latency);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use faultline_config::BrokerConfig;
+use faultline_config::{Acks, BrokerConfig};
 use faultline_world::sim::Latency;
 use itertools::Itertools as _;
 
-use crate::{OnSendError, Variant};
+use crate::{OnSendError, Role, Variant, Workload};
 
 /// A timeout above this is treated as switched off.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -97,15 +97,31 @@ impl Timeouts {
 }
 
 impl Variant {
-    /// A latency that brings the races of a busy service to a thin load, and that stays below every
-    /// timeout. It is the variant's own if that is higher.
+    /// A latency that brings the races of a busy service to a thin load. It stays below every
+    /// timeout, and the producers can bear it. It is the variant's own if that is higher.
     pub fn slow_latency(&self) -> Latency {
-        let allowed = Timeouts::of(self).short_for_quorum / 2;
-        let max_ms = allowed.min(SLOW_LATENCY_MAX).as_millis() as u64;
+        let allowed = SLOW_LATENCY_MAX.min(Timeouts::of(self).short_for_quorum / 2);
+        let borne = self.workloads.iter().filter_map(|client| self.latency_borne_by(client));
+        let max_ms = borne.fold(allowed, Duration::min).as_millis() as u64;
         let [min, max] = [max_ms / 3, max_ms].map(Duration::from_millis);
 
         let own = self.cluster.link.latency;
         if own.slow() < max { Latency::Uniform { min, max } } else { own }
+    }
+
+    /// A broker answers one request of a connection at a time, which takes up to three trips with
+    /// acks=all. A producer with few requests in flight then fills larger batches. One without such
+    /// a limit, as librdkafka is by default, queues requests until they time out.
+    fn latency_borne_by(&self, client: &Workload) -> Option<Duration> {
+        let Role::Producer { topic, load, config } = &client.role else { return None };
+        if config.acks != Acks::All || config.max_in_flight_requests_per_connection <= 5 {
+            return None;
+        }
+
+        let partitions = self.topics.iter().find(|it| it.name == *topic)?.partitions as u32;
+        let between_records = load.rate?.due(1);
+        let survivors = (self.cluster.brokers * 2 / 3).max(1);
+        Some(between_records * partitions.min(survivors) / 3)
     }
 }
 

@@ -33,7 +33,7 @@ pub struct Goal {
 /// it is the closest change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct TriedChange {
-    /// `replication.factor=3`, or `acks=all and min.insync.replicas=2`
+    /// `replication-factor=3`, or `acks=all and min.insync.replicas=2`
     pub change: Text,
     /// The worst value of the metric in question, or `None` if some seed could not measure it.
     pub worst: Option<u64>,

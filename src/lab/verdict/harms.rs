@@ -51,7 +51,7 @@ pub(crate) fn named(
             harms.push(total);
         }
     }
-    harms.sort_by_key(|harm| (order.place(harm.kind), rank(harm.kind)));
+    harms.sort_by_key(|harm| (order.place(harm.kind), order.rank(harm.kind)));
     harms
 }
 
@@ -117,6 +117,14 @@ impl Order {
             Harm::Rule(_, Some(_)) if self.rule == Some(harm) => Place::KnownDefect,
             _ => Place::Other,
         }
+    }
+
+    /// The rank within a place. If nobody has asked, harm to the log comes before waits, and before
+    /// the repeated work that at-least-once processing allows.
+    pub fn rank(self, harm: Harm) -> (bool, usize) {
+        let is_passing = harm.is_time() || matches!(harm, Harm::Reprocessed | Harm::Overtaken);
+        let is_late = is_passing || !Harm::ORDER.concat().contains(&harm);
+        (is_late && self.place(harm) == Place::Other, rank(harm))
     }
 }
 

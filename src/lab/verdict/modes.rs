@@ -15,7 +15,7 @@ use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::conclusion::Facts;
-use crate::harms::{Order, Place, rank};
+use crate::harms::{Order, Place};
 use crate::{Conclusion, JudgedRun, Verdict};
 
 /// The name of the harm that has no mode.
@@ -317,14 +317,18 @@ impl JudgedRun {
         are_waits && comes_first && !self.is_minor(other) && other.amount * 2 >= own.amount
     }
 
-    /// Whether the run has faults, and the event that did the harm of a story came before all.
+    /// Whether the run has faults, and a story was decided and over before all of them. An early
+    /// commit is decisive, but it skips a record only if a crash follows.
     fn precedes_faults(&self, story: &Explanation) -> bool {
-        let mut anchors = story.statements.iter().filter_map(|statement| statement.anchor);
-        let decisive = anchors.find(|anchor| Some(anchor.event) == story.decisive);
-        let first_fault_ms = self.faults.iter().filter_map(|fault| fault.at_ms).min();
+        let anchors = || story.statements.iter().filter_map(|statement| statement.anchor);
+        let is_decided = anchors().any(|anchor| Some(anchor.event) == story.decisive);
+        let Some(first_fault_ms) = self.faults.iter().filter_map(|fault| fault.at_ms).min() else {
+            return false;
+        };
 
         story.period.is_none()
-            && decisive.zip(first_fault_ms).is_some_and(|(event, ms)| event.ns / 1_000_000 < ms)
+            && is_decided
+            && anchors().all(|anchor| anchor.ns / 1_000_000 < first_fault_ms)
     }
 
     fn order(&self) -> Order {
@@ -346,7 +350,7 @@ impl JudgedRun {
                 !self.has_line(occurrence),
                 order.place(occurrence.harm),
                 precedes_faults,
-                rank(occurrence.harm),
+                order.rank(occurrence.harm),
                 Reverse(length),
                 !is_asked_topic,
             )

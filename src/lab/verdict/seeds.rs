@@ -29,6 +29,8 @@ pub struct FurtherSeeds {
 pub struct SlowLinks {
     /// The value of the key `latency`, such as `20ms..60ms`.
     pub latency: String,
+    /// The arguments of `--set` that give these runs.
+    pub set: Vec<String>,
     /// The runs were made on a copy with fewer records.
     pub is_on_copy: bool,
     pub seeds: u64,

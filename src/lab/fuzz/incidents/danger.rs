@@ -7,7 +7,6 @@ use faultline_judge::RunOutcome;
 use faultline_protocol::{Offset, topic_of};
 use faultline_timeline::Timeline;
 use faultline_timeline::logs::Change;
-use faultline_timeline::records::Record;
 use faultline_trace::broker_of;
 use faultline_trace::outcome::FiredFault;
 use faultline_world::Time;
@@ -23,7 +22,7 @@ pub(super) enum Danger {
     /// A leader steps down while a write waits for its followers.
     WriteInFlight,
     /// This client has a transaction with records in the log, which will not be committed.
-    OpenTransaction(String),
+    OpenTransaction { client: String, topic: String },
     /// This member has records whose processing or commit is not done.
     UnfinishedWork(String),
 }
@@ -46,8 +45,13 @@ impl Danger {
                 .filter(|partition| topic_of(partition) == topic)
                 .any(|partition| has_uncommitted_write(timeline, partition, at)),
             Danger::WriteInFlight => partitions.any(|it| steps_down_during_write(timeline, it)),
-            Danger::OpenTransaction(client) => {
-                timeline.records().any(|record| is_left_open(timeline, &record, client, at))
+            Danger::OpenTransaction { client, topic } => {
+                let Some(since) = first_uncommitted_write(timeline, client) else { return false };
+                let of_topic = partitions.filter(|partition| topic_of(partition) == topic);
+                let mut steps = of_topic.flat_map(|partition| timeline.steps(partition));
+                steps.any(|step| {
+                    matches!(step.change, Change::Appended(_)) && (since..=at).contains(&step.at.at)
+                })
             }
             Danger::UnfinishedWork(member) => has_unfinished_work(outcome, member, at),
         }
@@ -116,17 +120,16 @@ fn steps_down_during_write(timeline: &Timeline, partition: Name) -> bool {
     false
 }
 
-/// Whether `client` sent a record before `at`, its partition then grew, and it was never committed.
-fn is_left_open(timeline: &Timeline, record: &Record, client: &str, at: Time) -> bool {
-    let Some(sent) = record.sent else { return false };
-    if *sent.producer != *client || record.acked().is_some() || record.is_read_back {
-        return false;
-    }
+/// The time of the first record that a client wrote in a transaction which was never committed.
+/// Another member writes the output of a failed one again, so only the work of a member shows that.
+fn first_uncommitted_write(timeline: &Timeline, client: &str) -> Option<Time> {
+    let work = timeline.deliveries().iter().filter(|it| *it.machine == *client);
+    let of_member = work.filter(|it| it.finished.is_none()).map(|it| it.at.at);
 
-    let mut steps = timeline.steps(record.partition).iter();
-    steps.any(|step| {
-        matches!(step.change, Change::Appended(_)) && (sent.placed.at..=at).contains(&step.at.at)
-    })
+    let uncommitted = timeline.records().filter(|it| it.acked().is_none() && !it.is_read_back);
+    let sends = uncommitted.filter_map(|record| record.sent);
+    let of_producer = sends.filter(|it| *it.producer == *client).map(|it| it.placed.at);
+    of_member.chain(of_producer).min()
 }
 
 /// Whether a record of the member's last poll before `at` was processed later, or never.

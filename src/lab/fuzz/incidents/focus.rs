@@ -70,8 +70,8 @@ impl Focus {
         all
     }
 
-    /// The same without a run. It assumes that records are spread evenly, and takes the partitions
-    /// in turn.
+    /// The same for a scenario that only its test can run. It assumes that records are spread
+    /// evenly, and takes the partitions in turn.
     pub fn assumed(own: &Scenario, turn: usize) -> Vec<Focus> {
         let variant = &own.variants[0];
         let at = EARLIEST.min(end_of_load(own) / 4);

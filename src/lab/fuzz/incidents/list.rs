@@ -590,7 +590,14 @@ impl<'a> Planner<'a> {
         if processing.is_zero() {
             aims.push(moment(0, 1).into());
         } else {
-            let moments = [2, 0, 1, 3, 4, 5].map(|trips| moment(1, trips)).into();
+            let mut moments = Vec::from([2, 0, 1, 3, 4, 5].map(|trips| moment(1, trips)));
+
+            // With little load, a poll has only one record, which is there when the pause ends.
+            if self.tolerates(FaultKind::Pause) {
+                let pause = failure(FaultKind::Pause, client(member), focus.start(), pause);
+                let faults = vec![pause, restart(member, after(1, true, processing / 2))];
+                moments.push(Schedule::new(faults, focus.at + self.lengths.servers));
+            }
             aims.push(Aim { moments, danger: Some(Danger::UnfinishedWork(member.name.clone())) });
             if !self.has_slow_links {
                 aims.extend(plain([moment(3, 2), moment(7, 2)]));
@@ -637,7 +644,10 @@ impl<'a> Planner<'a> {
         };
         Aim {
             moments: [(0, 3), (1, 3), (0, 2), (0, 4), (2, 2)].map(moment).into(),
-            danger: Some(Danger::OpenTransaction(writer.name.clone())),
+            danger: Some(Danger::OpenTransaction {
+                client: writer.name.clone(),
+                topic: focus.topic.clone(),
+            }),
         }
     }
 

@@ -14,6 +14,7 @@
 //! [`Table::confirm`] repeats the worst wait at full size.
 
 mod danger;
+mod drawn;
 mod focus;
 mod list;
 mod row;
@@ -25,17 +26,18 @@ use std::time::Duration;
 
 use faultline_runner::pool::lock;
 use faultline_runner::table::{self, Pool};
-use faultline_scenario::{Expectation, Fault, Scenario, Variant};
+use faultline_scenario::{Expectation, Scenario, Variant};
 use faultline_statement::words::Language;
+use faultline_world::sim::Latency;
 use strum::IntoEnumIterator as _;
 
-use self::focus::Focus;
-use self::list::{Aim, Planner};
+pub(crate) use self::drawn::Incidents;
+use self::list::Aim;
 pub use self::list::{Incident, Title};
 pub(crate) use self::row::Played;
 pub use self::row::{Case, Cell, IncidentResult, Row};
 use self::run::{Run, Stage};
-use crate::conditions::{Conditions, NotJudged, Setup};
+use crate::conditions::{Conditions, NotJudged, Setup, has_programs};
 use crate::lengths::{Lengths, Timer};
 use crate::load;
 use crate::single;
@@ -76,7 +78,8 @@ impl Table {
     /// file.
     pub fn new(file: &Scenario, variant: usize) -> Option<Table> {
         let own = single(file, variant)?;
-        if !has_incidents(&own.variants[0]) || own.variants[0].expect.is_empty() {
+        let only = &own.variants[0];
+        if !has_incidents(only) || has_programs(only) || only.expect.is_empty() {
             return None;
         }
 
@@ -125,6 +128,13 @@ impl Table {
         self.stages.iter().any(|stage| stage.setup.conditions == conditions)
     }
 
+    /// The latency of the runs on slow links, if there are any.
+    pub fn slow_latency(&self) -> Option<Latency> {
+        let mut setups = self.stages.iter().map(|stage| &stage.setup);
+        let slow = setups.find(|setup| setup.conditions == Conditions::SlowLinks)?;
+        Some(slow.base.variants[0].cluster.link.latency)
+    }
+
     /// Whether some producer got a rate, because it had none.
     pub fn is_paced(&self) -> bool {
         self.stages[0].setup.is_paced
@@ -166,7 +176,9 @@ impl Table {
 
     /// Fills the table. `on_row` gets the rows in their order, each as soon as it is known.
     pub fn play(&mut self, pool: Pool<'_>, on_row: &(dyn Fn(&Row) + Sync)) {
-        self.stages = table::map(pool, self.stages.len(), |index| self.stages[index].rehearsed());
+        let rehearse =
+            |index: usize| self.stages[index].rehearsed().expect("a large load has a copy");
+        self.stages = table::map(pool, self.stages.len(), rehearse);
 
         let planned = Vec::from_iter(Incident::iter().filter_map(|incident| self.plan(incident)));
         let mut jobs = Vec::new();
@@ -317,20 +329,6 @@ impl Table {
         let shown = self.rows.iter().filter(|row| row.result != IncidentResult::NotReached);
         shown.flat_map(|row| &row.expectations).filter_map(|cell| cell.not_judged).collect()
     }
-}
-
-/// The faults of each incident that the variant tolerates, for a strategy that cannot run it first.
-/// `turn` chooses the partitions.
-pub(crate) fn schedules(own: &Scenario, turn: usize) -> Vec<Vec<Fault>> {
-    if !has_incidents(&own.variants[0]) {
-        return Vec::new();
-    }
-
-    let Some(setup) = Setup::new(own, Conditions::OwnLoad) else { return Vec::new() };
-    let foci = Focus::assumed(own, turn);
-    let planner = Planner::new(&setup, &foci);
-    let planned = Incident::iter().filter_map(|incident| planner.plan(incident));
-    planned.flat_map(|(_, aims)| aims).map(|mut aim| aim.moments.remove(0).faults).collect()
 }
 
 fn has_incidents(variant: &Variant) -> bool {

@@ -89,6 +89,9 @@ pub struct Case {
     /// The expectations that have failed.
     pub failed: Vec<Cell>,
     pub known_defects: Vec<String>,
+    /// It meets every expectation, and fails only by a rule that a known defect of its release
+    /// breaks.
+    pub is_harmless_defect: bool,
 }
 
 /// What is kept of one run.
@@ -103,6 +106,8 @@ pub(crate) struct Played {
     pub is_as_written: bool,
     pub tested: Tested,
     pub fewest_copies: Option<usize>,
+    /// It breaks a rule only because of known defects of its release.
+    needs_known_defect: bool,
     lost: u64,
     duplicated: u64,
 }
@@ -132,6 +137,7 @@ impl Played {
             fewest_copies: fewest_copies(outcome),
             lost: report.metrics.shown(Metric::Lost),
             duplicated: report.metrics.shown(Metric::Duplicated),
+            needs_known_defect: !of_release.is_empty(),
             harm: None,
             failure,
         };
@@ -161,6 +167,8 @@ impl Played {
             is_on_slow_links: false,
             failed: self.cells.iter().filter(|cell| cell.has_failed()).cloned().collect(),
             known_defects: self.known_defects.clone(),
+            is_harmless_defect: self.needs_known_defect
+                && self.cells.iter().all(|cell| cell.passed == Some(true)),
         })
     }
 
@@ -176,9 +184,19 @@ impl Played {
         let mut left = Vec::from_iter(&self.cells);
         let mut cells = Vec::new();
         for column in columns {
-            let place = left.iter().position(|cell| cell.subject == subject_of(column));
-            let place = place.filter(|_| changes.excuses(column).is_none());
-            cells.push(place.map(|place| left.remove(place)));
+            if changes.excuses(column).is_none() {
+                let place = left.iter().position(|cell| cell.subject == subject_of(column));
+                cells.push(place.map(|place| left.remove(place)));
+                continue;
+            }
+
+            // A weaker limit can show that this one is broken, but not that it is met.
+            let breaks_column = |cell: &&Cell| {
+                changes.stand_in(column).is_some_and(|it| cell.subject == subject_of(&it))
+                    && cell.has_failed()
+                    && !column.compare.holds(cell.value, column.value)
+            };
+            cells.push(self.cells.iter().find(breaks_column));
         }
         cells
     }

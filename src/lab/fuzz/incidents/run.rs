@@ -57,6 +57,26 @@ impl Stage {
         Stage { copy: setup.small_copy(), setup, calm: None, foci: Vec::new() }
     }
 
+    /// The same without a copy, for a caller that cannot confirm its waits at full size.
+    pub fn at_full_size(setup: Setup) -> Stage {
+        Stage { copy: None, setup, calm: None, foci: Vec::new() }
+    }
+
+    /// The same stage aimed without a run, which only its test can make if it has a user's program.
+    /// `turn` chooses the partitions.
+    pub fn assumed(&self, turn: usize) -> Stage {
+        Stage { foci: Focus::assumed(&self.setup.base, turn), ..self.clone() }
+    }
+
+    /// The scenario of the moment at which an aim meets its danger. Only an aim that has a danger
+    /// and a rehearsed stage takes a run for that.
+    pub fn scenario_of(&self, aim: &Aim, clause: &str) -> Option<(Scenario, Changes)> {
+        if aim.danger.is_none() || self.calm.is_none() {
+            return under(self.searched(), &aim.moments[0], clause);
+        }
+        self.play(aim, clause).map(|run| (run.scenario, run.changes))
+    }
+
     pub fn searched(&self) -> &Setup {
         self.copy.as_ref().map_or(&self.setup, |(_, small)| small)
     }
@@ -82,14 +102,13 @@ impl Stage {
         (load::last_start(base) + focus::LATEST + long).max(load::end_of_load(base))
     }
 
-    /// The same stage after its run without faults, which shows where to aim.
-    pub fn rehearsed(&self) -> Stage {
+    /// The same stage after its run without faults, which shows where to aim. `None` if its load
+    /// has too many records for a scenario.
+    pub fn rehearsed(&self) -> Option<Stage> {
         let schedule = Schedule::without_faults(self.calm_length());
-        let (calm, outcome) = self
-            .run(&schedule, "no fault happens")
-            .expect("a valid load stays so when it is longer");
+        let (calm, outcome) = self.run(&schedule, "no fault happens")?;
         let foci = Focus::observed(&calm.scenario.variants[0], &outcome);
-        Stage { calm: Some(calm), foci, ..self.clone() }
+        Some(Stage { calm: Some(calm), foci, ..self.clone() })
     }
 
     /// Plays the moments of an aim in turn, until one fails or meets its danger. Returns `None` if

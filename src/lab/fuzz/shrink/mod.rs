@@ -35,7 +35,7 @@ use faultline_verdict::{
 use itertools::Itertools as _;
 pub use schedule::{as_admitted, without};
 pub use step::step_alone;
-pub use strategy::{Scenarios, Schedules};
+pub use strategy::{Drawn, Scenarios, Schedules};
 
 use super::hunt::defects_do_the_harm;
 use super::reparsed;
@@ -443,6 +443,8 @@ impl<'a> Search<'a> {
             // A state is no simpler than a time. It only helps the failure to survive other seeds.
             if self.seeds > 1 {
                 triggers::replace_times(self);
+            } else if self.scope == Scope::Faults {
+                triggers::replace_counts(self);
             }
             schedule::round_times(self);
             if self.taken == taken || self.is_spent() {

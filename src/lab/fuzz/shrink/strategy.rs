@@ -19,7 +19,18 @@ use proptest::strategy::{BoxedStrategy, Just, NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 
 use super::{Budget, Scope, Search, run_only, schedule, unnamed_failure};
-use crate::{Profile, generate, incidents, reparsed};
+use crate::conditions::{self, Changes, Conditions, Setup};
+use crate::incidents::Incidents;
+use crate::{Profile, generate, reparsed};
+
+/// A scenario that a strategy has drawn, and what it has changed in the user's.
+#[derive(Clone, Debug)]
+pub struct Drawn {
+    pub scenario: Scenario,
+    pub changes: Changes,
+    /// `None` if it has the user's own load, links and duration.
+    conditions: Option<Conditions>,
+}
 
 /// Draws the fuzzer's scenarios. Their faults, cluster, load and settings all shrink.
 #[derive(Debug)]
@@ -27,7 +38,7 @@ pub struct Scenarios(pub Profile);
 
 impl Strategy for Scenarios {
     type Tree = Tree;
-    type Value = Scenario;
+    type Value = Drawn;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         let drawn = generate::scenarios(self.0).new_tree(runner)?.current();
@@ -35,70 +46,78 @@ impl Strategy for Scenarios {
     }
 }
 
-/// Draws faults for a user's setups. The search changes only the faults, so that a setup remains a
-/// value of the user's strategy. That strategy then shrinks the setup under the remaining faults.
+/// Draws faults for a user's setups, with the load and the links that `faultline fuzz` gives them.
+///
+/// The search shrinks the faults, and then tries them on the setup as the user has made it. After
+/// that, the user's strategy shrinks the setup under the remaining faults.
 #[derive(Debug)]
 pub struct Schedules {
-    /// Each has one variant, and no matrix.
-    pub setups: BoxedStrategy<Scenario>,
-    pub profile: Profile,
+    setups: BoxedStrategy<Scenario>,
+    profile: Profile,
+    incidents: Incidents,
+}
+
+/// The share of the cases that play a named incident. A service has about 70 runs of them, so with
+/// proptest's 256 cases, each comes two or three times.
+const INCIDENT_SHARE: f64 = 0.7;
+
+impl Schedules {
+    /// Each of the `setups` has one variant, and no matrix.
+    pub fn new(setups: BoxedStrategy<Scenario>, profile: Profile) -> Schedules {
+        Schedules { setups, profile, incidents: Incidents::default() }
+    }
 }
 
 impl Strategy for Schedules {
     type Tree = Tree;
-    type Value = Scenario;
+    type Value = Drawn;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         let setup = self.setups.new_tree(runner)?;
         let own = setup.current();
 
-        let choice = (weighted(INCIDENT_SHARE), any::<u16>(), any::<Index>());
-        let (wants_incident, turn, index) = choice.new_tree(runner)?.current();
-        let incident = if wants_incident { under_incident(&own, turn, index) } else { None };
+        let choice = (weighted(INCIDENT_SHARE), any::<[Index; 3]>());
+        let (wants_incident, indexes) = choice.new_tree(runner)?.current();
+        let incident = if wants_incident { self.incidents.draw(&own, indexes) } else { None };
 
-        let drawn = match incident {
-            Some(drawn) => drawn,
-            None => generate::schedules(&own, self.profile).new_tree(runner)?.current(),
+        let (scenario, changes, conditions) = match incident {
+            Some(incident) => incident,
+            None => {
+                let conditions = *indexes[0].get(conditions::turns(&own));
+                let fitted = Setup::new(&own, conditions).ok_or("the scenario is invalid")?;
+                let faults = generate::schedules(&fitted.for_random_faults(), self.profile);
+                let (drawn, changes) =
+                    fitted.with_random_faults(faults.new_tree(runner)?.current());
+                (reparsed(&drawn).ok_or("its load has too many records")?, changes, conditions)
+            }
         };
-        Ok(Tree { setup, ..Tree::new(drawn, Scope::Faults) })
+
+        let best = Drawn { scenario, changes, conditions: Some(conditions) };
+        Ok(Tree { setup, best, ..Tree::new(own, Scope::Faults) })
     }
-}
-
-/// The share of the cases that play a named incident. With proptest's 256 cases, each incident
-/// comes several times.
-const INCIDENT_SHARE: f64 = 0.3;
-
-/// `None` if the scenario tolerates no incident, or cannot have the chosen one.
-fn under_incident(own: &Scenario, turn: u16, index: Index) -> Option<Scenario> {
-    let schedules = incidents::schedules(own, turn.into());
-    if schedules.is_empty() {
-        return None;
-    }
-
-    let mut drawn = own.clone();
-    drawn.variants[0].faults.clone_from(index.get(&schedules));
-    reparsed(&drawn)
 }
 
 /// A drawn scenario, and the progress of its shrinking.
 pub struct Tree {
     /// The drawn scenario, and later the smallest one that has failed.
-    best: Scenario,
+    best: Drawn,
     /// The scenario that proptest is to test, if that is not `best`.
-    candidate: Option<Scenario>,
+    candidate: Option<Drawn>,
     /// Whether proptest has read the candidate.
     is_read: Cell<bool>,
     setup: Box<dyn ValueTree<Value = Scenario>>,
     scope: Scope,
     stage: Stage,
+    /// Something other than its faults has become simpler since the first search.
+    has_new_setup: bool,
 }
 
 enum Stage {
     Drawn,
     Searching(SearchThread),
-    ShrinkingSetup {
-        has_shrunk: bool,
-    },
+    /// It tries these plainer conditions, from the last to the first.
+    Restoring(Vec<Option<Conditions>>),
+    ShrinkingSetup,
     /// A smaller setup may need fewer faults.
     SearchingAgain(SearchThread),
     Done,
@@ -112,9 +131,9 @@ enum Tested {
 }
 
 impl ValueTree for Tree {
-    type Value = Scenario;
+    type Value = Drawn;
 
-    fn current(&self) -> Scenario {
+    fn current(&self) -> Drawn {
         self.is_read.set(true);
         self.candidate.as_ref().unwrap_or(&self.best).clone()
     }
@@ -123,9 +142,7 @@ impl ValueTree for Tree {
     fn simplify(&mut self) -> bool {
         if let Some(smaller) = self.candidate.take() {
             self.best = smaller;
-            if let Stage::ShrinkingSetup { has_shrunk } = &mut self.stage {
-                *has_shrunk = true;
-            }
+            self.has_new_setup |= matches!(self.stage, Stage::Restoring(_) | Stage::ShrinkingSetup);
         }
         self.candidate = self.next_candidate(Tested::Failed);
         self.candidate.is_some()
@@ -151,21 +168,25 @@ impl Tree {
     fn new(drawn: Scenario, scope: Scope) -> Tree {
         Tree {
             setup: Box::new(Just(drawn.clone())),
-            best: drawn,
+            best: Drawn { scenario: drawn, changes: Changes::default(), conditions: None },
             candidate: None,
             is_read: Cell::new(false),
             scope,
             stage: Stage::Drawn,
+            has_new_setup: false,
         }
     }
 
-    fn next_candidate(&mut self, mut last: Tested) -> Option<Scenario> {
+    fn next_candidate(&mut self, mut last: Tested) -> Option<Drawn> {
         self.is_read.set(false);
         loop {
             let candidate = match &mut self.stage {
                 Stage::Drawn => None,
-                Stage::Searching(search) | Stage::SearchingAgain(search) => search.resume(last),
-                Stage::ShrinkingSetup { .. } => self.next_setup(last),
+                Stage::Searching(search) | Stage::SearchingAgain(search) => {
+                    search.resume(last).map(|scenario| Drawn { scenario, ..self.best.clone() })
+                }
+                Stage::Restoring(_) => self.next_conditions(),
+                Stage::ShrinkingSetup => self.next_setup(last),
                 Stage::Done => return None,
             };
             if candidate.is_some() {
@@ -179,19 +200,40 @@ impl Tree {
     }
 
     fn next_stage(&self) -> Stage {
-        let search = || SearchThread::start(self.best.clone(), self.scope);
+        let search = || SearchThread::start(self.best.scenario.clone(), self.scope);
         match self.stage {
             Stage::Drawn => Stage::Searching(search()),
-            Stage::Searching(_) => Stage::ShrinkingSetup { has_shrunk: false },
-            Stage::ShrinkingSetup { has_shrunk: true } => Stage::SearchingAgain(search()),
-            Stage::ShrinkingSetup { has_shrunk: false }
-            | Stage::SearchingAgain(_)
-            | Stage::Done => Stage::Done,
+            Stage::Searching(_) => {
+                Stage::Restoring(vec![Some(Conditions::LongLoad), Some(Conditions::OwnLoad), None])
+            }
+            Stage::Restoring(_) => Stage::ShrinkingSetup,
+            Stage::ShrinkingSetup if self.has_new_setup => Stage::SearchingAgain(search()),
+            Stage::ShrinkingSetup | Stage::SearchingAgain(_) | Stage::Done => Stage::Done,
         }
     }
 
+    /// The faults of the best scenario, under conditions that are nearer to the user's own.
+    fn next_conditions(&mut self) -> Option<Drawn> {
+        loop {
+            let Stage::Restoring(left) = &mut self.stage else { return None };
+            let conditions = left.pop().filter(|it| *it < self.best.conditions)?;
+            if let Some(candidate) = self.with_best_faults(conditions) {
+                return Some(candidate);
+            }
+        }
+    }
+
+    /// The present value of the user's strategy. `None` if a fault is aimed at something that it
+    /// lacks.
+    fn with_best_faults(&self, conditions: Option<Conditions>) -> Option<Drawn> {
+        let failed = (&self.best.scenario, self.best.changes);
+        let (scenario, changes) =
+            conditions::with_faults_of(&self.setup.current(), conditions, failed)?;
+        Some(Drawn { scenario, changes, conditions })
+    }
+
     /// The next value of the user's strategy, with the faults of the best scenario.
-    fn next_setup(&mut self, mut last: Tested) -> Option<Scenario> {
+    fn next_setup(&mut self, mut last: Tested) -> Option<Drawn> {
         loop {
             let has_moved = match last {
                 Tested::Failed => self.setup.simplify(),
@@ -201,12 +243,9 @@ impl Tree {
                 return None;
             }
 
-            let mut candidate = self.setup.current();
-            candidate.variants[0].faults.clone_from(&self.best.variants[0].faults);
-            last = match reparsed(&candidate) {
-                // A fault is aimed at something that this setup lacks.
+            last = match self.with_best_faults(self.best.conditions) {
                 None => Tested::Passed,
-                Some(candidate) if candidate == self.best => Tested::Failed,
+                Some(candidate) if candidate.scenario == self.best.scenario => Tested::Failed,
                 Some(candidate) => return Some(candidate),
             };
         }
@@ -317,15 +356,16 @@ fault = [
             scenario.variants[0].faults.iter().any(|f| f.text.0 == action)
         };
         let mut runner = TestRunner::new(Config { failure_persistence: None, ..Config::default() });
-        let result = runner.run_one(Tree::new(scenario, Scope::Faults), |scenario| {
-            if needed.iter().all(|action| has(&scenario, action)) {
-                Err(TestCaseError::fail("it fails"))
-            } else {
-                Ok(())
-            }
-        });
+        let result =
+            runner.run_one(Tree::new(scenario, Scope::Faults), |Drawn { scenario, .. }| {
+                if needed.iter().all(|action| has(&scenario, action)) {
+                    Err(TestCaseError::fail("it fails"))
+                } else {
+                    Ok(())
+                }
+            });
         let Err(TestError::Fail(_, smallest)) = result else { panic!("{result:?}") };
-        smallest.variants[0]
+        smallest.scenario.variants[0]
             .faults
             .iter()
             .map(|fault| format!("{} {}", fault.text.0, fault.text.1))

@@ -44,6 +44,20 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
     }
 }
 
+/// Gives a fault that waits for a count of records its time, so that the load can shrink below it.
+pub(super) fn replace_counts(search: &mut Search<'_>) {
+    for index in 0..search.faults().len() {
+        let When::Condition(Condition::Count { .. }) = search.faults()[index].when else {
+            continue;
+        };
+        let Some(fired) = search.fired.iter().find(|fired| fired.index == index) else { continue };
+
+        let when = When::At(Duration::from_nanos(fired.at.as_nanos()));
+        let fault = Fault { when, after: Duration::ZERO, ..search.faults()[index].clone() };
+        search.offer_with(|variant| variant.faults[index] = fault);
+    }
+}
+
 /// Moves each fault away from the edge of the time in which it has its effect. Kafka's own code is
 /// a little earlier or later than the model, and would miss a fault that is timed to the edge.
 pub(super) fn give_room(search: &mut Search<'_>) {

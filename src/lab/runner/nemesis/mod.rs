@@ -140,7 +140,11 @@ impl Nemesis {
             share_state_partitions: variant.cluster.config.shares.topic_num_partitions,
             offsets_partitions: variant.cluster.config.groups.offsets_topic_num_partitions,
             transaction_partitions: variant.cluster.config.transactions.topic_num_partitions,
-            transactional_ids: variant.transactional_ids(),
+            transactional_ids: variant
+                .workloads
+                .iter()
+                .filter_map(|it| it.transactional_id())
+                .collect(),
             plain_consumers,
             started_at,
             links: LinkFaults::default(),

@@ -158,6 +158,13 @@ impl<'a> Names<'a> {
         let ids = settings.filter(|setting| setting.key.value == "transactional.id");
         groups.extend(ids.map(|setting| setting.value.value.as_str()));
 
+        let of_members = self.draft.workloads.iter().filter_map(|workload| {
+            let Kind::Consume { membership, .. } = &workload.kind else { return None };
+            membership.as_ref()?.transactional_id(&workload.name)
+        });
+        let of_members = of_members.collect_vec();
+        groups.extend(of_members.iter().map(String::as_str));
+
         if groups.contains(name) || !self.draft.workloads_are_complete {
             return Ok(());
         }

@@ -333,8 +333,9 @@ impl FailureReport {
         let _ = writeln!(text, "\n{} {command}", look.bold("Reproduce:"));
 
         // A confirmation plays only this failure, and could pass while the file is still unsafe.
-        let still_fails = self.with_remedy.as_ref().is_some_and(WithRemedy::has_failures);
-        if !still_fails && let Some(command) = confirming_command(run) {
+        let may_still_fail =
+            self.with_remedy.as_ref().map_or(self.when.is_some(), WithRemedy::has_failures);
+        if !may_still_fail && let Some(command) = confirming_command(run) {
             let _ = writeln!(text, "{} {command}", look.bold("Confirm the change:"));
         }
     }

@@ -211,13 +211,13 @@ fn notes(table: &Table) -> Vec<String> {
 
 fn marks(table: &Table) -> String {
     let mut sentences = Vec::new();
-    if table.is_played_under(Conditions::SlowLinks) {
-        let latency = format_latency(table.own.variants[0].slow_latency());
-        let mut cells = table.rows.iter().flat_map(|row| &row.expectations);
-        let mark = if cells.any(|cell| cell.needs_slow_links) { " (*)" } else { "" };
+    if let Some(latency) = table.slow_latency().map(format_latency) {
         sentences.push(format!(
-            "Each incident also ran on links of {latency}, where only harm to records counts{mark}."
+            "Each incident also ran on links of {latency}, where only harm to records counts."
         ));
+    }
+    if table.rows.iter().flat_map(|row| &row.expectations).any(|cell| cell.needs_slow_links) {
+        sentences.push("A * marks harm that showed only there.".to_owned());
     }
 
     let reasons = table.reasons_not_judged().into_iter().map(|reason| match reason {
@@ -261,7 +261,8 @@ fn assumptions(table: &Table) -> String {
         sentences.push(format!("The load was extended to at most {}.", seconds(length)));
     }
     if table.is_played_under(Conditions::OwnLoad) {
-        let what = if table.own.gives_records { "Waits and totals" } else { "Totals" };
+        let has_counted_load = table.own.gives_records || table.is_paced();
+        let what = if has_counted_load { "Waits and totals" } else { "Totals" };
         let end = seconds(end_of_load(&table.own));
         sentences.push(format!("{what} were judged on your own records, which end after {end}."));
     }

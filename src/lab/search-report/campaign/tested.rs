@@ -96,7 +96,9 @@ impl TestedReport {
             if let Some(worst) = worst {
                 let Worst { text, seed, .. } = worst;
                 let place = if self.is_on_copy { " on the copy" } else { "" };
-                let text = format!("{expectation}: at worst {text}{place}, with seed {seed}");
+                let text = format!(
+                    "{expectation}: at worst {text}{place} in random schedules, with seed {seed}"
+                );
                 rows.push(("Expect", text));
             }
         }

@@ -23,13 +23,14 @@ use tokio::time::{Instant, sleep};
 type Notes<T> = Arc<Mutex<Vec<T>>>;
 
 fn scenario() -> Builder {
-    Builder::new(Duration::from_secs(30))
+    Builder::new()
+        .duration(Duration::from_secs(30))
         .topic(Topic::new("orders").partitions(2))
         .application("app", "orders")
 }
 
 fn with_orders(scenario: Builder) -> Builder {
-    scenario.producer(faultline_sim::Producer::new("orders").acks(Acks::All).keys(10))
+    scenario.producer(faultline_sim::Producer::new("orders").records(100).acks(Acks::All).keys(10))
 }
 
 /// Runs the program on each of these machines, and returns its notes.

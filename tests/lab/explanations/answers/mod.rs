@@ -58,7 +58,7 @@ fn investigated(name: &str) -> JudgedRun {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_first_mode_has_its_faults_and_its_remedy() {
     let cases: [(&str, &str, &[usize], Option<&str>); 7] = [
-        ("start-hides-outage", "offline-partition", &[1], Some("replication.factor=3")),
+        ("start-hides-outage", "offline-partition", &[1], Some("replication-factor=3")),
         ("quick-restart-pauses-all", "dead-member", &[], Some("session.timeout.ms=")),
         ("old-election", "acknowledged-before-replication", &[3], Some("acks=all")),
         ("clock-set-back", "deleted-by-retention", &[], Some("retention.ms=")),
