@@ -247,13 +247,21 @@ impl Workload {
     pub fn entries(&self, release: Option<Release>) -> [Entries; 2] {
         match &self.role {
             Role::Producer { config, .. } => {
-                [config.entries(), producer_defaults(config.client, release).entries()]
+                let mut defaults = producer_defaults(config.client, release);
+                if !config.transactional_id.is_empty() {
+                    defaults.follow_transaction_timeout(config.transaction_timeout, |_| false);
+                }
+                [config.entries(), defaults.entries()]
             }
             Role::Consumer { config, .. } => consumer_entries(config, release),
             Role::GroupMember { config, membership, .. } => {
                 let mut both = consumer_entries(config, release);
                 if let Some(output) = &membership.output {
-                    let defaults = Output::new(output.topic.clone(), output.config.client, release);
+                    let config = &output.config;
+                    let mut defaults = Output::new(output.topic.clone(), config.client, release);
+                    defaults
+                        .config
+                        .follow_transaction_timeout(config.transaction_timeout, |_| false);
                     both[0].extend(output.entries());
                     both[1].extend(defaults.entries());
                 }

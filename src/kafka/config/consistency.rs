@@ -133,6 +133,12 @@ impl ConsumerConfig {
 /// A broker remembers this many batches of a producer, which limits the requests in flight.
 const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
+/// librdkafka lets a request last this much longer than its transaction (`rd_kafka_conf_finalize`).
+const TRANSACTION_MARGIN: Duration = Duration::from_millis(100);
+
+/// The `delivery.timeout.ms` that stands for librdkafka's 0.
+const NO_DELIVERY_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
+
 impl ProducerConfig {
     /// How long a record may wait for metadata or memory, after Java's key that decides this.
     pub fn placement_timeout(&self) -> (&'static str, Duration) {
@@ -169,7 +175,66 @@ impl ProducerConfig {
         if self.client.is(Trait::ExpiresWithRequest) && !self.enable_idempotence {
             self.delivery_timeout = self.request_timeout;
         }
+        if !self.transactional_id.is_empty() {
+            self.follow_transaction_timeout(self.transaction_timeout, &is_set);
+            self.check_transaction_timeout()?;
+        }
         self.settle_delivery_timeout(&is_set)
+    }
+
+    /// Gives the timeouts that the user did not set the defaults that the library derives from the
+    /// `timeout` of a transaction. Only librdkafka has such defaults.
+    ///
+    /// Its real request ends 100 ms before the records expire. But it looks for expired requests
+    /// only once a second, so that leaves no time for a retry.
+    pub fn follow_transaction_timeout(&mut self, timeout: Duration, is_set: impl Fn(&str) -> bool) {
+        if !self.client.is(Trait::FitsTransaction) {
+            return;
+        }
+
+        if !is_set("request.timeout.ms") {
+            self.request_timeout = timeout;
+        }
+        if !is_set("delivery.timeout.ms") {
+            self.delivery_timeout = timeout;
+        }
+    }
+
+    /// `rd_kafka_conf_finalize` and `rd_kafka_topic_conf_finalize`.
+    fn check_transaction_timeout(&self) -> Result<(), ConfigError> {
+        if !self.client.is(Trait::FitsTransaction) {
+            return Ok(());
+        }
+
+        let refuse = |key: &'static str, name: &str, value: Duration, most: Duration| {
+            Err(ConfigError::Conflict {
+                keys: vec![key, "transaction.timeout.ms"],
+                message: format!(
+                    "with a `transaction.timeout.ms` of {}, {} accepts a `{name}` of at most {}, \
+                     not {}",
+                    self.transaction_timeout.as_millis(),
+                    self.client.name,
+                    most.as_millis(),
+                    value.as_millis()
+                ),
+            })
+        };
+
+        let most = self.transaction_timeout + TRANSACTION_MARGIN;
+        if self.request_timeout > most {
+            return refuse("request.timeout.ms", "socket.timeout.ms", self.request_timeout, most);
+        }
+
+        let most = self.transaction_timeout;
+        if self.delivery_timeout > most && self.delivery_timeout != NO_DELIVERY_TIMEOUT {
+            return refuse(
+                "delivery.timeout.ms",
+                "message.timeout.ms",
+                self.delivery_timeout,
+                most,
+            );
+        }
+        Ok(())
     }
 
     /// `ProducerConfig.postProcessAndValidateIdempotenceConfigs`.
@@ -251,6 +316,29 @@ mod tests {
         assert!(config.settle(|key| key == "delivery.timeout.ms").is_err());
         config.delivery_timeout = Duration::from_millis(30_005);
         assert_eq!(config.settle(|_| true), Ok(()));
+    }
+
+    /// librdkafka 2.16 accepts and refuses the same values.
+    #[test]
+    fn the_timeouts_of_a_transactional_librdkafka_fit_its_transaction() {
+        let settled = |settings: &[(&str, &str)]| {
+            let mut config = crate::ClientProfile::named("librdkafka").unwrap().producer();
+            config.transactional_id = "writer".to_owned();
+            for (key, value) in settings {
+                config.set(key, value).unwrap();
+            }
+
+            let result = config.settle(|wanted| settings.iter().any(|(key, _)| *key == wanted));
+            result.ok()?;
+            Some([config.request_timeout, config.delivery_timeout].map(|it| it.as_millis()))
+        };
+
+        assert_eq!(settled(&[]), Some([60_000, 60_000]));
+        assert_eq!(settled(&[("transaction.timeout.ms", "20000")]), Some([20_000, 20_000]));
+        assert_eq!(settled(&[("request.timeout.ms", "60100")]), Some([60_100, 60_000]));
+        assert_eq!(settled(&[("request.timeout.ms", "60101")]), None);
+        assert_eq!(settled(&[("delivery.timeout.ms", "60001")]), None);
+        assert!(settled(&[("delivery.timeout.ms", "2147483647")]).is_some());
     }
 
     #[test]

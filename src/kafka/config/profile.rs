@@ -106,6 +106,8 @@ behaviours! {
             application works";
         AsksAnyBroker = "asks-any-broker", "asks another broker for metadata while it is still \
             connecting to a leader";
+        FitsTransaction = "fits-transaction", "with transactions, takes its request and delivery \
+            timeouts from transaction.timeout.ms, and rejects longer ones";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";
         FetchSessions = "fetch-sessions", "uses fetch sessions (KIP-227)";
     }

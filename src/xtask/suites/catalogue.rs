@@ -293,6 +293,7 @@ const CLIENTS: &[Suite] = &[
         steps: &[
             INSTALL_KAFKA,
             "tests/suites/clients/profiles/inside",
+            "tests/suites/clients/profiles/transactions",
             "tests/suites/clients/profiles/confirm",
         ],
     },

@@ -172,7 +172,7 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
             service.tolerate += "\nkinds = ['-partial-cut']";
         }
 
-        let mut scenario = with_short_requests(&service);
+        let mut scenario = service.scenario();
         if limits_waits {
             let variant = &mut scenario.variants[0];
             for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
@@ -199,22 +199,6 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
             None => LawResult::Holds,
         }
     });
-}
-
-/// librdkafka waits for a silent coordinator as long as a transaction may last, so with its
-/// defaults that transaction fails. A textbook service gives the coordinator less time.
-fn with_short_requests(service: &Service) -> Scenario {
-    let id = "\"transactional.id\" = \"writer";
-    let tuned = |table: &str| {
-        if table.contains("client = \"librdkafka\"") {
-            table.replace(id, &format!("\"socket.timeout.ms\" = 30000, {id}"))
-        } else {
-            table.to_owned()
-        }
-    };
-
-    let tables = Vec::from_iter(service.text().split("[[workload]]").map(tuned));
-    faultline_scenario::parse("production", "", &tables.join("[[workload]]")).unwrap()
 }
 
 #[test]

@@ -228,10 +228,20 @@ impl Planner {
             }
         } else if is_transactional {
             producers.set("acks", "all").config("transactional.id", format!("writer-of-{topic}"));
+            self.shorten_requests(&mut producers, library);
         } else {
             producers.set("acks", "all").config("enable.idempotence", true);
         }
         producers.text("[[workload]]")
+    }
+
+    /// By default, librdkafka waits for a silent broker as long as its transaction may last, so
+    /// that transaction fails. `tests/suites/clients/profiles/transactions` shows it on the real
+    /// library.
+    fn shorten_requests(&self, writers: &mut Table, library: &str) {
+        if library == "librdkafka" && self.settings == Settings::Textbook {
+            writers.config("producer.socket.timeout.ms", 30_000);
+        }
     }
 
     /// A group that reads `topic`. With an `output`, it is a transactional stage.
@@ -256,6 +266,7 @@ impl Planner {
         if let Some(output) = output {
             let commit = if self.is_careless(20) { "after" } else { "transaction" };
             members.set("output", output).set("commit", commit);
+            self.shorten_requests(&mut members, library);
         } else if self.is_careless(20) {
             members.set("commit", "before");
         } else {
