@@ -28,8 +28,8 @@ const SERVICES: usize = 4;
 /// The percentage that was last measured. The goal is 95.
 const FOUND_PERCENT: usize = 92;
 
-/// The percentage of failures that must get a fix. It is the measured 24 of 27, and the goal is 90.
-const FIXED_PERCENT: usize = 88;
+/// The percentage of failures that must get a fix.
+const FIXED_PERCENT: usize = 90;
 
 /// One setting that breaks one limit.
 struct Weakening {
@@ -389,7 +389,10 @@ fn gets_smallest_fix(weakenings: &[&Weakening]) -> Option<bool> {
 
     let fix = report.fix.as_ref();
     println!("{name}: {:?}", fix.map(|it| (it.kind, it.tried.change.as_str())));
-    let Some(fix) = fix.filter(|it| it.kind == FixKind::Fix) else { return Some(false) };
+    let Some(fix) = fix.filter(|it| it.kind == FixKind::Fix) else {
+        println!("{text}");
+        return Some(false);
+    };
 
     let fixed = read(&fix.scenario);
     assert!((1..=10).all(|seed| passes(&fixed, seed)), "{name}:\n{}", fix.scenario);

@@ -94,7 +94,7 @@ impl Search<'_, '_> {
         let calm = price::without_faults(self.lab, &attempt.plan)?;
         let is_trade = attempt.weakens_guarantee
             || calm.is_trade()
-            || costs.iter().any(|cost| !price::is_fair(cost.harm, lead.harm));
+            || costs.iter().any(|cost| !price::is_fair(cost, lead.harm));
         let is_refused =
             costs.iter().any(|cost| !cost.harm.is_time() && self.expected.limits(cost.harm));
 

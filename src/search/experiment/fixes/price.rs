@@ -72,9 +72,12 @@ fn is_loss(harm: Harm) -> bool {
 }
 
 /// A longer wait is a fair price. So is a send that fails or is repeated, if it would otherwise be
-/// missed.
-pub(super) fn is_fair(cost: Harm, fixed: Harm) -> bool {
-    cost.is_time() || (misses_records(fixed) && !misses_records(cost))
+/// missed. A group that has already processed records twice must cope with a few more.
+pub(super) fn is_fair(cost: &Effect, fixed: Harm) -> bool {
+    let has_repeated_before = cost.harm == Harm::Reprocessed && cost.before > 0;
+    cost.harm.is_time()
+        || has_repeated_before
+        || (misses_records(fixed) && !misses_records(cost.harm))
 }
 
 fn misses_records(harm: Harm) -> bool {
