@@ -21,6 +21,7 @@ use rustc_hash::FxHashMap;
 
 use crate::Explanation;
 use crate::groups::{Polls, Work};
+use crate::sends::SendSteps;
 use crate::sequences::{Overtaking, is_sequence_error};
 use crate::transactions::Transactions;
 use crate::verify::Verifier;
@@ -64,6 +65,8 @@ pub struct IndexedRun<'a> {
     pub(crate) read_failures: FxHashMap<Name, Vec<usize>>,
     /// The messages that faults have hit.
     pub(crate) hits: Vec<usize>,
+    /// The steps of the sends to each partition, once an explanation has asked for one.
+    pub(crate) send_steps: RefCell<FxHashMap<Name, SendSteps>>,
     /// The last send of each record that ended with an error.
     pub(crate) errors: FxHashMap<(Name, u64), usize>,
     /// The events at which each producer got OUT_OF_ORDER_SEQUENCE_NUMBER in each partition.
@@ -102,6 +105,7 @@ impl<'a> IndexedRun<'a> {
             lives: FxHashMap::default(),
             waits: FxHashMap::default(),
             isr_views: FxHashMap::default(),
+            send_steps: RefCell::default(),
             errors: FxHashMap::default(),
             sequence_errors: FxHashMap::default(),
             overtakings: RefCell::default(),

@@ -26,6 +26,9 @@ pub(crate) struct Send {
     pub outcome: Option<usize>,
 }
 
+/// The value of a record and an event of its send, for all sends to one partition. It is sorted.
+pub(crate) type SendSteps = Vec<(u64, usize)>;
+
 #[derive(Clone, Copy)]
 pub(crate) struct Attempt {
     pub at: usize,
@@ -52,12 +55,11 @@ impl IndexedRun<'_> {
         let sent = self.check().sent(&partition, value, until)?.0;
         let mut send = Send { sent, attempts: Vec::new(), outcome: None };
 
-        let later = self.partition_events(partition, sent..usize::MAX);
-        for (at, what) in later.filter(|(at, _)| self.machine(*at) == self.machine(sent)) {
-            match *what {
-                TraceKind::BatchSent { crc, ref values, attempt, broker, .. }
-                    if values.contains(&value) =>
-                {
+        let mut steps = self.steps_of_record(partition, value);
+        steps.retain(|at| *at >= sent && self.machine(*at) == self.machine(sent));
+        for at in steps {
+            match self.trace[at].what {
+                TraceKind::BatchSent { crc, attempt, broker, .. } => {
                     send.attempts.push(Attempt { at, number: attempt, broker, crc, failed: None })
                 }
                 TraceKind::BatchRetried { crc, error, .. }
@@ -66,17 +68,49 @@ impl IndexedRun<'_> {
                 {
                     last.failed = Some((at, error))
                 }
-                TraceKind::Acked { value: of, .. }
-                | TraceKind::Failed { value: of, .. }
-                | TraceKind::Unknown { value: of, .. }
-                    if of == value =>
-                {
+                TraceKind::Acked { .. } | TraceKind::Failed { .. } | TraceKind::Unknown { .. } => {
                     return Some(Send { outcome: Some(at), ..send });
                 }
                 _ => {}
             }
         }
         Some(send)
+    }
+
+    /// The events at which producers sent, retried or finished a record, in their order. One outage
+    /// can harm thousands of records, so each must not search the events of all others.
+    fn steps_of_record(&self, partition: Name, value: u64) -> Vec<usize> {
+        let mut indexes = self.send_steps.borrow_mut();
+        let all = indexes.entry(partition).or_insert_with(|| self.collect_steps(partition));
+
+        let rest = &all[all.partition_point(|(other, _)| *other < value)..];
+        rest.iter().take_while(|(other, _)| *other == value).map(|(_, at)| *at).collect()
+    }
+
+    fn collect_steps(&self, partition: Name) -> SendSteps {
+        let mut steps = Vec::new();
+        let mut batches = rustc_hash::FxHashMap::default();
+        for (at, what) in self.partition_events(partition, ALL) {
+            let values: &[u64] = match what {
+                TraceKind::BatchSent { crc, values, .. } => {
+                    batches.insert((self.machine(at), *crc), values.as_slice());
+                    values
+                }
+                TraceKind::BatchRetried { crc, .. } => {
+                    batches.get(&(self.machine(at), *crc)).copied().unwrap_or_default()
+                }
+                TraceKind::Acked { value, .. }
+                | TraceKind::Failed { value, .. }
+                | TraceKind::Unknown { value, .. }
+                | TraceKind::Resent { value, .. } => std::slice::from_ref(value),
+                _ => &[],
+            };
+            steps.extend(values.iter().map(|value| (*value, at)));
+        }
+
+        steps.sort_unstable();
+        steps.dedup();
+        steps
     }
 
     /// Whether each batch that a leader has appended can be traced to its send. A leader that
@@ -320,10 +354,10 @@ impl ExplanationBuilder<'_, '_> {
         let earlier = run.send(partition, value, send.sent - 1).filter(|it| it.sent < send.sent);
 
         let since = earlier.as_ref().map_or(0, |it| it.sent)..send.sent;
-        let resent = run
-            .partition_events(partition, since.clone())
-            .rfind(|(_, what)| **what == TraceKind::Resent { partition, value });
-        if let Some((at, _)) = resent {
+        let is_resend = |at: &usize| {
+            since.contains(at) && matches!(run.trace[*at].what, TraceKind::Resent { .. })
+        };
+        if let Some(at) = run.steps_of_record(partition, value).into_iter().rfind(is_resend) {
             self.follow_all(earlier.and_then(|send| send.outcome));
             self.follow(at);
             return Some(Mode::ApplicationSentAgain);
