@@ -89,7 +89,7 @@ pub use timeouts::{Timeouts, is_session_too_short};
 pub use tolerance::Tolerance;
 use toml_edit::Document;
 pub use vocabulary::DEFECTS_AXIS;
-pub use workload::{Role, Workload};
+pub use workload::{Role, Workload, producer_entries};
 
 /// Reads a scenario file; its name is the file's stem.
 ///

@@ -246,13 +246,7 @@ impl Workload {
     /// consumer has too begin with `producer.`.
     pub fn entries(&self, release: Option<Release>) -> [Entries; 2] {
         match &self.role {
-            Role::Producer { config, .. } => {
-                let mut defaults = producer_defaults(config.client, release);
-                if !config.transactional_id.is_empty() {
-                    defaults.follow_transaction_timeout(config.transaction_timeout, |_| false);
-                }
-                [config.entries(), defaults.entries()]
-            }
+            Role::Producer { config, .. } => producer_entries(config, release),
             Role::Consumer { config, .. } => consumer_entries(config, release),
             Role::GroupMember { config, membership, .. } => {
                 let mut both = consumer_entries(config, release);
@@ -346,6 +340,15 @@ impl Workload {
 }
 
 type Entries = BTreeMap<&'static str, String>;
+
+/// The values of a producer's settings, and the defaults that its library has with them.
+pub fn producer_entries(config: &ProducerConfig, release: Option<Release>) -> [Entries; 2] {
+    let mut defaults = producer_defaults(config.client, release);
+    if !config.transactional_id.is_empty() {
+        defaults.follow_transaction_timeout(config.transaction_timeout, |_| false);
+    }
+    [config.entries(), defaults.entries()]
+}
 
 fn consumer_entries(config: &ConsumerConfig, release: Option<Release>) -> [Entries; 2] {
     [config.entries(), consumer_defaults(config.client, release).entries()]

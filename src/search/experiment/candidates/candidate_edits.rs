@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use faultline_config::{Acks, GroupProtocol, Heartbeats, Partitioner, ShareOffsetReset};
+use faultline_config::{Acks, GroupProtocol, Heartbeats, Partitioner, ShareOffsetReset, Trait};
 use faultline_scenario::{CommitStyle, OnError, OnSendError, Variant};
 use faultline_statement::CandidateKind;
 use faultline_verdict::{CheckedRun, Metric};
@@ -247,6 +247,12 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
                 above(it.outage(), it.producer()?.delivery_timeout)
             })
             .but("still-waits"),
+            // librdkafka refuses a delivery timeout that is longer than its transaction.
+            row(Producer, "transaction.timeout.ms", |it| {
+                let producer = it.transactional().filter(|it| it.client.is(Trait::FitsTransaction));
+                above(it.outage(), producer?.transaction_timeout)
+            })
+            .but("hanging-transaction"),
         ]),
         LongerMaxBlock => Rows(vec![
             row(Producer, "max.block.ms", |it| above(it.outage(), it.producer()?.max_block))

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use faultline_config::{Scope, modelled};
 use faultline_explanation::Harm;
-use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant};
+use faultline_scenario::{Action, AdminAction, Role, Side, Topic, Variant, producer_entries};
 use faultline_statement::{CandidateKind, Fact, Mode, Role as ExplanationRole};
 use faultline_timeline::Metric;
 use faultline_verdict::{CheckedRun, Occurrence};
@@ -200,7 +200,7 @@ impl<'a> Candidates<'a> {
         all
     }
 
-    /// A candidate for each of the candidates.
+    /// A candidate for each of these kinds.
     pub fn each(&self, candidate_kinds: &[CandidateKind]) -> Vec<Candidate> {
         candidate_kinds.iter().filter_map(|it| self.package(&[*it])).collect()
     }
@@ -245,7 +245,7 @@ impl<'a> Candidates<'a> {
         [near, far].concat()
     }
 
-    /// One candidate with all of the candidates that apply.
+    /// One candidate with all of these kinds that apply.
     fn package(&self, candidate_kinds: &[CandidateKind]) -> Option<Candidate> {
         let seen = self.seen(candidate_kinds.len() > 1);
         let mut parts = candidate_kinds.iter().filter_map(|it| self.part(*it, &seen));
@@ -465,7 +465,8 @@ fn defaults(variant: &Variant, seen: &[Seen<'_>]) -> Vec<(Place, &'static str, S
     let mut changed = Vec::new();
     for view in seen {
         if let Some(own) = view.producer() {
-            configs.push((Place::Producer, own.entries(), own.client.producer().entries()));
+            let [own, defaults] = producer_entries(own, None);
+            configs.push((Place::Producer, own, defaults));
         }
         for own in view.consumers() {
             configs.push((Place::Consumer, own.entries(), own.client.consumer().entries()));

@@ -74,10 +74,10 @@ fn is_loss(harm: Harm) -> bool {
 /// A longer wait is a fair price. So is a send that fails or is repeated, if it would otherwise be
 /// missed. A group that has already processed records twice must cope with a few more.
 pub(super) fn is_fair(cost: &Effect, fixed: Harm) -> bool {
-    let has_repeated_before = cost.harm == Harm::Reprocessed && cost.before > 0;
-    cost.harm.is_time()
-        || has_repeated_before
-        || (misses_records(fixed) && !misses_records(cost.harm))
+    let Effect { harm, before, after } = *cost;
+    let repeats_a_few_more =
+        harm == Harm::Reprocessed && before > 0 && after - before < NOTICEABLE_COUNT;
+    harm.is_time() || repeats_a_few_more || (misses_records(fixed) && !misses_records(harm))
 }
 
 fn misses_records(harm: Harm) -> bool {

@@ -59,6 +59,10 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
             }
             own.client_id = config.client_id.clone();
             own.defects = config.defects;
+            if !own.transactional_id.is_empty() {
+                // librdkafka would refuse most of the timeouts that were drawn for Java.
+                own.follow_transaction_timeout(own.transaction_timeout, |_| false);
+            }
 
             let settled = own.settle(|wanted| kept.iter().any(|(key, _)| *key == wanted));
             if settled.is_ok() {
@@ -91,6 +95,7 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
         let timeout = output.config.transaction_timeout;
         **output = Output::new(output.topic.clone(), client, None);
         output.config.transaction_timeout = timeout;
+        output.config.follow_transaction_timeout(timeout, |_| false);
     }
 }
 
