@@ -47,6 +47,9 @@ pub fn measure() -> anyhow::Result<bool> {
         return Ok(false);
     }
 
+    let is_clean = shell(&format!("! git -C {to} status --short | grep ."))?;
+    anyhow::ensure!(is_clean, "`.ci/run` has changed or left these files in the clone");
+
     let costs = fs::read_to_string(clone.join("target/ci-costs"))?;
     let steps = costs.lines().map(Step::parse).collect::<anyhow::Result<Vec<_>>>()?;
     let text =

@@ -225,7 +225,10 @@ fn parse_moments(table: &dyn TableLike) -> Result<Positions, String> {
         let time = parse_duration(text.ok_or(format!("`{key}` must be a time, such as \"2s\""))?)?;
         if time.is_zero() { Err(format!("`{key}` must be more than 0")) } else { Ok(time) }
     };
-    let (from, to, step) = (time("from")?, time("to")?, time("step")?);
+
+    let from = time("from")?;
+    let to = time("to")?;
+    let step = time("step")?;
 
     let moments = std::iter::successors(Some(from), |at| Some(*at + step));
     Ok(Positions::Moments(moments.take_while(|at| *at <= to).take(POSITIONS_MAX + 1).collect()))

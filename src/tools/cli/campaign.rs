@@ -149,7 +149,7 @@ fn conclude(
     format.print("fuzz", exit, &report.text(out.path()), &json)
 }
 
-/// Kafka is the subject, so a known check result fails the campaign too.
+/// Kafka is the subject, so a known defect fails the campaign too.
 fn exit_of(totals: Totals) -> Exit {
     if totals.new_alarms + totals.known_alarms > 0 {
         Exit::Unexpected

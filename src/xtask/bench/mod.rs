@@ -1,4 +1,4 @@
-//! `cargo xtask-release bench`: measures the metrics of docs/internals.md.
+//! `cargo xtask-release bench`: measures how fast Faultline is on this machine.
 
 mod budget;
 mod checkers;
@@ -23,8 +23,6 @@ use faultline_trace::outcome::End;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::measured;
-
 /// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
 ///
 /// This takes a few minutes. The metrics are wall time on one core, so nothing else should run.
@@ -37,12 +35,9 @@ pub struct BenchArgs {
     /// What to print on stdout.
     #[arg(long, value_parser = ["human", "json"], default_value = "human")]
     format: String,
-    /// Also write the metrics into docs/internals.md, with the commit.
-    #[arg(long, conflicts_with = "only")]
-    write: bool,
     /// Measure the goals of speed instead, as ratios against this `faultline` of commit 673b35dd.
     /// Their rows are named after the files in benches/, and `fuzz`. This needs Linux.
-    #[arg(long, value_name = "PROGRAM", conflicts_with = "write")]
+    #[arg(long, value_name = "PROGRAM")]
     against: Option<PathBuf>,
 }
 
@@ -127,7 +122,6 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
         "speeds are measured in a release build: run `cargo xtask-release bench`"
     );
 
-    let commit = if args.write { Some(measured::commit()?) } else { None };
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
     let mut exceeded = Vec::new();
     match &args.against {
@@ -140,9 +134,6 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
 
     let rows = ledger.rows;
     anyhow::ensure!(!rows.is_empty(), "no row has a name that contains {}", args.only.join(" or "));
-    if let Some(commit) = commit {
-        measured::write("docs/internals.md", "speeds", &markdown(&rows, &commit))?;
-    }
     if args.format == "json" {
         println!("{:#}", serde_json::json!({ "schema": 1, "rows": rows }));
     } else {
@@ -178,23 +169,6 @@ fn measure_speeds(ledger: &mut Ledger) {
     checkers::measure(ledger);
     measure_fuzz(ledger);
     measure_assess(ledger);
-}
-
-fn markdown(rows: &[Measurement], commit: &str) -> String {
-    let mut text = format!(
-        "\n\nMeasured at commit {commit}.\n\n| What | Metric | Bare loop | Measured with |\n"
-    );
-    text += "|---|---|---|---|\n";
-    for Measurement { row, bare_loop } in rows {
-        text += &format!(
-            "| {} | {} {} | {bare_loop:.1} | {} |\n",
-            row.name,
-            row.rounded(),
-            row.unit,
-            row.detail
-        );
-    }
-    text + "\n"
 }
 
 const PYTHON: &str = "a Python service";

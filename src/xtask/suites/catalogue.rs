@@ -50,7 +50,7 @@ pub const SUBJECTS: &[SuiteSubject] = &[
     },
 ];
 
-/// The long suites that measure a committed table again, and have no sample. A subject includes
+/// The long suites that only measure, and have no sample. A subject includes
 /// them only in the full sweep. The suite `system` compares a sample of the durability report with
 /// new runs.
 pub const ONLY_IN_FULL_SWEEP: [&str; 2] = ["durability", "benchmarks"];
@@ -537,11 +537,11 @@ const RELEASE: &[Suite] = &[
     },
     Suite {
         name: "benchmarks",
-        about: "measures the speeds in docs/internals.md",
+        about: "measures the speeds of the simulation, the log, the checkers and the fuzzer",
         needs: &[],
         steps: &[
             INSTALL_CLIENTS,
-            "PATH=$PWD/target/clients-venv/bin:$PATH cargo xtask-release bench --write",
+            "PATH=$PWD/target/clients-venv/bin:$PATH cargo xtask-release bench",
         ],
     },
 ];

@@ -48,8 +48,8 @@ impl Strips {
             self.draw_strip(&sheet, strip, top + 20 + HEIGHT * row);
         }
 
-        let (first, last) = (self.seconds[0], self.seconds[self.seconds.len() - 1]);
-        for at in [first, self.seconds[self.seconds.len() / 2], last] {
+        let count = self.seconds.len();
+        for at in [0, count / 2, count - 1].map(|index| self.seconds[index]) {
             let label = language.say("in-seconds", json!({ "amount": at.to_string() }));
             sheet.text((self.x(at), bottom + 14), &label, SMALL.centered());
         }

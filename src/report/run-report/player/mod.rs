@@ -208,7 +208,7 @@ pub struct Rates {
     pub p99_ms: Vec<u64>,
 }
 
-/// An explanation as an explanation with a decisive moment.
+/// An explanation as the player shows it, with its decisive moment.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PlayerExplanation {
     pub stops: Vec<Stop>,
