@@ -44,6 +44,11 @@ pub(crate) fn settings(
                 entry.key = entry.key.part(key);
                 list = &mut prefixed;
             }
+        } else if let Some(key) = without_own_prefix(&entry.key.value, scope) {
+            diagnostics
+                .add(&entry.key.span, "only a member with an `output` has keys with a prefix")
+                .help(format!("write `{key}`"));
+            continue;
         }
 
         if scope == Scope::Broker && has_other_unit(&entry.key.value) {
@@ -68,6 +73,13 @@ pub(crate) fn settings(
         }
     }
     settings
+}
+
+/// The plain form of a client's modelled key, if it is written as in `--set producer.acks=1`. To
+/// ignore such a key would test other settings than the user meant.
+fn without_own_prefix(written: &str, scope: Scope) -> Option<&str> {
+    let (key, scopes) = output::owners(written);
+    if key != written && scopes == [scope] && !is_ignored(scope, key) { Some(key) } else { None }
 }
 
 /// Reads the `config` of a fault. Every key must be modelled, or the fault would not happen as

@@ -228,7 +228,7 @@ impl Planner {
             }
         } else if is_transactional {
             producers.set("acks", "all").config("transactional.id", format!("writer-of-{topic}"));
-            self.shorten_requests(&mut producers, library);
+            self.shorten_requests(&mut producers, library, "socket.timeout.ms");
         } else {
             producers.set("acks", "all").config("enable.idempotence", true);
         }
@@ -238,9 +238,9 @@ impl Planner {
     /// By default, librdkafka waits for a silent broker as long as its transaction may last, so
     /// that transaction fails. `tests/suites/clients/profiles/transactions` shows it on the real
     /// library.
-    fn shorten_requests(&self, writers: &mut Table, library: &str) {
+    fn shorten_requests(&self, writers: &mut Table, library: &str, key: &str) {
         if library == "librdkafka" && self.settings == Settings::Textbook {
-            writers.config("producer.socket.timeout.ms", 30_000);
+            writers.config(key, 30_000);
         }
     }
 
@@ -266,7 +266,7 @@ impl Planner {
         if let Some(output) = output {
             let commit = if self.is_careless(20) { "after" } else { "transaction" };
             members.set("output", output).set("commit", commit);
-            self.shorten_requests(&mut members, library);
+            self.shorten_requests(&mut members, library, "producer.socket.timeout.ms");
         } else if self.is_careless(20) {
             members.set("commit", "before");
         } else {
