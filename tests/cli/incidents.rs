@@ -54,6 +54,36 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
     assert!(row(&report, "coordinator").is_null(), "the file has no group");
 }
 
+/// The window for this loss is as short as the work on one record.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
+    for (library, more, expected) in [
+        ("librdkafka", "processing = '200us'", "failed"),
+        ("librdkafka", "processing = '50ms'", "failed"),
+        ("aiokafka", "processing = '1ms'", "failed"),
+        ("kafka-go", "processing = '1ms'", "failed"),
+        ("librdkafka", "processing = '1ms', commit = 'after'", "passed"),
+        ("java", "processing = '1ms'", "passed"),
+        ("sarama", "processing = '1ms'", "passed"),
+        ("franz-go", "processing = '1ms'", "passed"),
+    ] {
+        let member = format!(
+            "kind = 'consume', topic = 't', group = 'g', clients = 2, client = '{library}', \
+             {more}, config = {{ 'auto.offset.reset' = 'earliest' }}"
+        );
+        let (_, report) = fuzz_json(&format!(
+            "# No record is skipped.
+            duration = '30s'
+            topic = [{{ name = 't', partitions = 3, replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 't', rate = 10 }}, {{ {member} }}]
+            tolerate = {{ machines = 1, kinds = ['member-crash', 'pause'] }}
+            expect.'*' = {{ skipped = 0 }}"
+        ));
+        assert_eq!(row(&report, "client-crash")["result"], expected, "{library}, {more}");
+    }
+}
+
 /// Each of these clients has once made incidents miss their moment, or fail a safe file.
 const FURTHER_CLIENTS: [&str; 4] = [
     "kind = 'produce', acks = 'all', records = 1000, start = 'past'",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use faultline_config::Acks;
+use faultline_config::{Acks, Commits};
 use faultline_runner::nemesis::fits_budget;
 use faultline_scenario::{
     Action, Comparison, Condition, DiskAction, Fault, FaultKind, Links, Messages, NetworkAction,
@@ -538,6 +538,7 @@ impl<'a> Planner<'a> {
         for member in self.busy_members() {
             aims.extend(plain(self.absences(member)));
             aims.extend(self.crashes_at_work(member));
+            aims.extend(self.crash_after_background_commit(member));
             if let Some(focus) = self.focus_on_output(member) {
                 aims.push(self.in_transaction(
                     FaultKind::Crash,
@@ -626,6 +627,37 @@ impl<'a> Planner<'a> {
             }
         }
         aims
+    }
+
+    /// A background thread commits while the application works on a record, and the member crashes
+    /// before that work is done. A first pause makes the commit due when it ends, so the next one
+    /// comes an interval later. A second pause holds a record back until just before that.
+    fn crash_after_background_commit(&self, member: &Workload) -> Option<Aim> {
+        let config = member.consumer_config()?;
+        let interval = config.auto_commit_interval;
+        let work = member.membership()?.processing.min(interval / 4);
+        let is_in_background =
+            config.enable_auto_commit && config.client.commits == Commits::Background;
+        let may_pause = self.tolerates(FaultKind::Pause) && interval <= self.lengths.consumers;
+        if !is_in_background || !may_pause || work.is_zero() || self.has_slow_links {
+            return None;
+        }
+
+        let focus = self.focus_of(member);
+        let pause = |start, length| failure(FaultKind::Pause, client(member), start, length);
+        let moment = |tenths: u32| {
+            let awake = interval * tenths / 10;
+            let faults = vec![
+                pause(focus.start(), interval),
+                pause(after(1, true, awake), interval - awake - work / 2),
+                restart(member, after(2, true, work * 3 / 4)),
+            ];
+            Schedule::new(faults, focus.at + 2 * interval + self.lengths.servers)
+        };
+        Some(Aim {
+            moments: [5, 6, 7, 8, 4, 3].map(moment).into(),
+            danger: Some(Danger::UnfinishedWork(member.name.clone())),
+        })
     }
 
     fn client_freezes(&self) -> Vec<Aim> {
