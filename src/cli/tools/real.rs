@@ -10,9 +10,10 @@ const SOFTWARE: [&str; 6] =
 pub struct RealArgs {
     /// Play each scenario on Kafka's own code. `run` checks Kafka's run, with the model's range
     /// beside it, and `fuzz` searches Kafka for bugs. A seed repeats such a run exactly. A short
-    /// one takes about half a minute of one processor, and six brokers take about three. Kafka
-    /// comes from $KAFKA_HOME, or else is installed from Maven Central into
-    /// ~/.cache/kafka-reference. The default release is 4.4.
+    /// one takes about half a minute of one processor, and six brokers take about three. Keep the
+    /// rate at some dozen records a second, because thousands can take hours. Kafka comes from
+    /// $KAFKA_HOME, or else is installed from Maven Central into ~/.cache/kafka-reference. The
+    /// default release is 4.4.
     #[arg(long, value_name = "KAFKA", value_parser = SOFTWARE)]
     pub on: Option<String>,
     /// With --on: the workloads use Kafka's own Java client there, in place of the simulated one.

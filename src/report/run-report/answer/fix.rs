@@ -331,12 +331,15 @@ fn price(
 }
 
 /// Says what ran on a small copy, and what at full size.
-pub(super) fn about_copy(run: &CheckedRun, language: Language) -> Option<String> {
+pub(super) fn about_copy(run: &CheckedRun, shows_fix: bool, language: Language) -> Option<String> {
     let experiment = run.experiment.as_ref()?;
     let copy = experiment.small_copy.as_ref()?;
     let all = run.metrics.shown(Metric::Sent);
     let fields = json!({ "records": copy.records, "all": all, "is_weighted": copy.is_weighted });
     let mut sentences = vec![language.say("on-small-copy", fields)];
+    if !shows_fix {
+        return sentences.pop();
+    }
 
     if !copy.shows_harm {
         sentences.push(language.plain("copy-without-harm"));

@@ -122,6 +122,16 @@ impl Answer {
     /// # Panics
     /// If there is no run.
     pub fn of(all: &[CheckedRun], language: Language) -> Answer {
+        Answer::new(all, true, language)
+    }
+
+    /// The same without anything about its fix, for a search that has one list of settings for all
+    /// failures.
+    pub fn without_fix(all: &[CheckedRun], language: Language) -> Answer {
+        Answer::new(all, false, language)
+    }
+
+    fn new(all: &[CheckedRun], shows_fix: bool, language: Language) -> Answer {
         let run = answering(all.iter());
         let variant = all.chunk_by(|one, other| one.label == other.label);
         let variant = variant.into_iter().find(|it| it[0].label == run.label).expect("it has one");
@@ -134,7 +144,7 @@ impl Answer {
 
         let mut others = Vec::new();
         others.extend(agreement(all, language).map(|text| ("model", text)));
-        others.extend(fix::about_copy(run, language).map(|text| ("small-copy", text)));
+        others.extend(fix::about_copy(run, shows_fix, language).map(|text| ("small-copy", text)));
         others.extend(fix::open_question(run, language).map(|text| ("open", text)));
         others.extend(general_advice(run, language).map(|text| ("advice", text)));
         others.extend(other_harms(variant, run, &shown, language).map(|text| ("also", text)));
@@ -152,16 +162,10 @@ impl Answer {
             further_whys: further_whys(run, language),
             timeline,
             needs: needs(run, language),
-            fix: FixText::of(run, language),
+            fix: if shows_fix { FixText::of(run, language) } else { None },
             others: others.into_iter().map(labelled).collect(),
             next: next_command(run, variant.len() == 1).map(|command| labelled(("next", command))),
         }
-    }
-
-    /// The same without its fix, for a search that has one list of settings for all failures.
-    #[must_use]
-    pub fn without_fix(self) -> Answer {
-        Answer { fix: None, ..self }
     }
 
     /// The time of each line of "What happened" in milliseconds, and whether it is the harm.

@@ -301,9 +301,12 @@ impl FailureReport {
 
     /// The answer on its run. One of the `fixes` that repairs it replaces the fix of it alone.
     fn answer(&self, fixes: &[FixReport], language: Language) -> Option<Answer> {
-        let answer = Answer::of(std::slice::from_ref(self.run.as_deref()?), language);
-        let is_repaired = fixes.iter().any(|fix| fix.repairs(self));
-        Some(if is_repaired { answer.without_fix() } else { answer })
+        let run = std::slice::from_ref(self.run.as_deref()?);
+        if fixes.iter().any(|fix| fix.repairs(self)) {
+            Some(Answer::without_fix(run, language))
+        } else {
+            Some(Answer::of(run, language))
+        }
     }
 
     /// The shrunk faults, the answer, and the command.
