@@ -58,19 +58,23 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
-    for (library, more, expected) in [
-        ("librdkafka", "processing = '200us'", "failed"),
-        ("librdkafka", "processing = '50ms'", "failed"),
-        ("aiokafka", "processing = '1ms'", "failed"),
-        ("kafka-go", "processing = '1ms'", "failed"),
-        ("librdkafka", "processing = '1ms', commit = 'after'", "passed"),
-        ("java", "processing = '1ms'", "passed"),
-        ("sarama", "processing = '1ms'", "passed"),
-        ("franz-go", "processing = '1ms'", "passed"),
+    for (library, more, interval_ms, expected) in [
+        ("librdkafka", "processing = '200us'", 5_000, "failed"),
+        ("librdkafka", "processing = '50ms'", 5_000, "failed"),
+        ("librdkafka", "processing = '1ms'", 30_000, "failed"),
+        ("aiokafka", "processing = '1ms'", 5_000, "failed"),
+        ("kafka-go", "processing = '1ms'", 0, "failed"),
+        ("kafka-go", "processing = '1ms'", 1_000, "failed"),
+        ("librdkafka", "processing = '1ms', commit = 'after'", 5_000, "passed"),
+        ("java", "processing = '1ms'", 5_000, "passed"),
+        ("sarama", "processing = '1ms'", 1_000, "passed"),
+        ("sarama", "processing = '1ms'", 120_000, "passed"),
+        ("franz-go", "processing = '1ms'", 5_000, "passed"),
     ] {
         let member = format!(
             "kind = 'consume', topic = 't', group = 'g', clients = 2, client = '{library}', \
-             {more}, config = {{ 'auto.offset.reset' = 'earliest' }}"
+             {more}, config = {{ 'auto.offset.reset' = 'earliest', \
+             'auto.commit.interval.ms' = {interval_ms} }}"
         );
         let (_, report) = fuzz_json(&format!(
             "# No record is skipped.
@@ -80,7 +84,8 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
             tolerate = {{ machines = 1, kinds = ['member-crash', 'pause'] }}
             expect.'*' = {{ skipped = 0 }}"
         ));
-        assert_eq!(row(&report, "client-crash")["result"], expected, "{library}, {more}");
+        let result = &row(&report, "client-crash")["result"];
+        assert_eq!(result, expected, "{library}, {more}, {interval_ms} ms");
     }
 }
 

@@ -332,6 +332,11 @@ fn a_large_scenario_is_searched_on_a_copy_and_confirmed_at_full_size() {
     assert!(answer.contains("on a copy with 120 of the 3,000 records"), "{answer}");
     assert!(answer.contains("which confirms it"), "{answer}");
 
+    // An answer that leaves its fix to a list of settings must not confirm it either.
+    let without_fix = Answer::without_fix(std::slice::from_ref(&report), Language::English);
+    let rest = without_fix.second_part(Look::plain(200));
+    assert!(rest.contains("on a copy") && !rest.contains("At full size"), "{rest}");
+
     // The saved copy is the one that has run, and the fix is about the file itself.
     let saved = faultline_scenario::parse("copy", "", &copy.scenario).unwrap();
     assert_eq!(saved.variants[0].producers().next().unwrap().1.records, 120);

@@ -633,12 +633,18 @@ impl<'a> Planner<'a> {
     /// before that work is done. A first pause makes the commit due when it ends, so the next one
     /// comes an interval later. A second pause holds a record back until just before that.
     fn crash_after_background_commit(&self, member: &Workload) -> Option<Aim> {
+        /// The second pause adds to the wait after the crash, so it stays well below this.
+        const HOLD_MAX: Duration = Duration::from_secs(5);
+
         let config = member.consumer_config()?;
         let interval = config.auto_commit_interval;
-        let work = member.membership()?.processing.min(interval / 4);
-        let is_in_background =
-            config.enable_auto_commit && config.client.commits == Commits::Background;
-        let may_pause = self.tolerates(FaultKind::Pause) && interval <= self.lengths.consumers;
+        let work = member.membership()?.processing.min(interval.min(HOLD_MAX) / 4);
+        let is_in_background = config.enable_auto_commit && config.commits() == Commits::Background;
+
+        // A member that outlasts its session joins again, which restarts its interval.
+        let away_max = Lengths::without_standstill(self.variant).consumers;
+        let may_pause =
+            self.tolerates(FaultKind::Pause) && interval < config.session_timeout.min(away_max);
         if !is_in_background || !may_pause || work.is_zero() || self.has_slow_links {
             return None;
         }
@@ -646,16 +652,16 @@ impl<'a> Planner<'a> {
         let focus = self.focus_of(member);
         let pause = |start, length| failure(FaultKind::Pause, client(member), start, length);
         let moment = |tenths: u32| {
-            let awake = interval * tenths / 10;
+            let hold = interval.min(HOLD_MAX) * tenths / 10;
             let faults = vec![
                 pause(focus.start(), interval),
-                pause(after(1, true, awake), interval - awake - work / 2),
+                pause(after(1, true, interval - hold), hold - work / 2),
                 restart(member, after(2, true, work * 3 / 4)),
             ];
             Schedule::new(faults, focus.at + 2 * interval + self.lengths.servers)
         };
         Some(Aim {
-            moments: [5, 6, 7, 8, 4, 3].map(moment).into(),
+            moments: [3, 2, 4, 5, 6, 7].map(moment).into(),
             danger: Some(Danger::UnfinishedWork(member.name.clone())),
         })
     }
