@@ -157,7 +157,7 @@ fn a_real_load_gets_a_fix_from_its_copy_and_a_diagram() {
 
     let answer = faultline(folder, &["run", "zone.toml", "--variant", "acks=all", "--out", "out"]);
     let prose = Vec::from_iter(answer.split_whitespace()).join(" ");
-    assert!(prose.contains("Fix --set request.timeout.ms=12000"), "{answer}");
+    assert!(prose.contains("Fix --set producer.request.timeout.ms=12000"), "{answer}");
     assert!(prose.contains("6,000 of the 120,000 records") && prose.contains("confirms it"));
 
     load(&folder.join("out/small-copy.toml")).unwrap();

@@ -70,6 +70,7 @@ const BEYOND_A_SCHEMA: &[&str] = &[
     "partition_groups_overlap",
     "partitions_for_a_partition",
     "partitions_taken_away",
+    "prefix_without_an_output",
     "processing_fails_in_a_producer",
     "rack_aware_without_racks",
     "racks_of_too_many_brokers",
