@@ -258,7 +258,7 @@ fn situations_from_public_reports_get_their_cause_and_their_fix() {
             "replication-factor=3",
         ),
         ("pool-reorders-keys", Harm::Reordered, "workers=8", "workers=1"),
-        ("lag-beyond-retention", Harm::Skipped, "(retention.ms)", "retention.ms=600000"),
+        ("lag-beyond-retention", Harm::Skipped, "(retention.ms)", "retention.ms=300000"),
         (
             "one-broker-no-group",
             Harm::Unprocessed,
