@@ -21,8 +21,8 @@
 //! 2. The controller elects a replica from outside the ISR. The topic allows that, so the state
 //!    notes an *exemption* from [`Guarantee::Durability`].
 //! 3. That replica begins to lead, and lacks the record. [`Rule::LeaderCompleteness`] reports a
-//!    [`ViolationKind`](violation::Violation), and finds the exemption. So the [`Violation`] gets
-//!    the [`Ruling::Expected`], with [`Cause::UncleanElection`].
+//!    [`Violation`], and finds the exemption. So it gets the [`Ruling::Expected`], with
+//!    [`Cause::UncleanElection`].
 //! 4. After the run, [`check::analyze`] finds that no consumer got the record. [`Checker`] dates
 //!    that loss to step 3, and gives it the same ruling.
 //! 5. [`check_results()`] lists both for the [`RunOutcome`]. Without the exemption, both would be

@@ -110,7 +110,9 @@ def test_the_hint_loses_records_in_two_clicks_and_a_third_saves_them(page, playg
     assert playground.seconds() < 15
     expect(playground.broker(1)).to_contain_text("no power", use_inner_text=True)
     assert playground.records("Producer", ".lost") == at_risk
-    assert playground.records("Broker 1", ".ghost")[-len(at_risk) :] == at_risk
+    # Broker 1 has also lost the records of its page cache that the others have.
+    gone = playground.records("Broker 1", ".ghost")
+    assert [name for name in gone if name not in copied] == at_risk
     expect(playground.headline).to_have_text(f"{len(at_risk)} records lost")
     expect(playground.hint).to_contain_text(", ".join(at_risk))
 

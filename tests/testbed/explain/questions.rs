@@ -75,6 +75,15 @@ fn a_member_that_keeps_dying_leads_the_answer_with_its_error() {
 }
 
 #[test]
+fn a_skip_is_not_blamed_on_a_commit_below_its_record() {
+    let asked = run(include_str!("../../fixtures/answers/commit-without-response.toml"), 0);
+    assert_answer(&asked, "skipped", "commit-before-processing");
+
+    let why = answer(&asked, Language::English).cause.unwrap();
+    assert!(!why.contains("consumer-1 committed offset"), "{why}");
+}
+
+#[test]
 fn a_reader_without_a_group_gets_the_reason_for_its_wait() {
     let mut asked = run(SUCCESSOR, 0);
     investigate(&read(SUCCESSOR), 0, SUCCESSOR, &mut asked, Budget::RUN);

@@ -248,6 +248,32 @@ fn the_incidents_still_find_the_generated_weak_setups() {
     assert!(total * 100 >= FOUND_PERCENT * found.len(), "{total} of {}", found.len());
 }
 
+/// Neither the interval of the commits nor the tolerated kinds may hide their loss.
+#[test]
+#[ignore = "long; `cargo xtask test weak-setups` runs it"]
+fn a_commit_ahead_of_the_work_is_found_in_every_service() {
+    const WITHOUT_PAUSES: &str = "racks = 1\nkinds = ['-pause']";
+    const APPLICATIONS: [&str; 3] = [
+        "consumer.client=librdkafka and processing=2ms and commit=after",
+        "consumer.client=librdkafka and processing=2ms and commit=after and \
+         auto.commit.interval.ms=60000",
+        "consumer.client=java and processing=20ms and commit=after and queue=100",
+    ];
+
+    let mut pairs = Vec::new();
+    for (application, tolerate) in
+        APPLICATIONS.into_iter().cartesian_product([ZONE, WITHOUT_PAUSES])
+    {
+        let weakening = weak("commit=automatic", SKIPPED, tolerate).with(application);
+        pairs.extend(weakening.needs(Needs::NoStage).pairs().take(2));
+    }
+    assert_eq!(pairs.len(), 12);
+
+    let missed = in_parallel(pairs, |pair| incident_that_finds(&pair).is_none().then_some(pair));
+    let missed = missed.into_iter().flatten().map(|[_, weak]| weak).collect_vec();
+    assert!(missed.is_empty(), "{}", missed.join("\n"));
+}
+
 /// The library cannot play each incident in each of its moments, so it may need a few draws.
 #[test]
 #[ignore = "long; `cargo xtask test weak-setups` runs it"]

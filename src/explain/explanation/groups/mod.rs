@@ -71,11 +71,18 @@ impl ExplanationBuilder<'_, '_> {
         let commit = first_beyond(&work.commits, offset);
         let placed = first_beyond(&work.placements, offset);
 
+        // If a member has resumed beyond the record, the commit that did the harm got no response.
+        let is_resumption = |at: &usize| {
+            let what = &run.trace[*at].what;
+            matches!(what, TraceKind::Member(MemberEvent::Placed { by: Placement::Committed, .. }))
+        };
+        let resumed = placed.filter(is_resumption);
+
         self.note_never_processed(group, value);
         self.when_told(move |explanation| {
             explanation
                 .note_steps(run.send(partition, value, usize::MAX).and_then(|send| send.outcome));
-            explanation.note_steps(commit);
+            explanation.note_steps(commit.filter(|commit| resumed.is_none_or(|at| *commit < at)));
         });
 
         if run.is_share_group(group) {
@@ -238,11 +245,16 @@ impl ExplanationBuilder<'_, '_> {
 
         let expiry = work.expiries.iter().copied().find(|at| commit < Some(*at) && *at < start.at);
         self.follow_all(expiry);
-        if by == Placement::Committed && start.offset <= offset && !follows_reset {
+        match by {
+            Placement::Sought => {}
+            Placement::Committed if follows_reset => self.follow_all(commit),
             // If the group went back behind a commit, the explanation is about that commit.
-            self.follow_all(higher_commit.or(commit));
-        } else if by != Placement::Sought {
-            self.follow_all(commit);
+            Placement::Committed if start.offset <= offset => {
+                self.follow_all(higher_commit.or(commit));
+            }
+            // A commit below the record has no part in its skip.
+            Placement::Committed => self.follow_all(higher_commit),
+            _ => self.follow_all(commit),
         }
 
         let mode = match by {

@@ -155,6 +155,16 @@ impl IndexedRun<'_> {
         self.rejection(wait.client, since..self.after(now), wait.error)
     }
 
+    /// Whether a producer's wait is as long as its `retry.backoff.ms`, which is far above the
+    /// default. A broker refuses a request for an id while it still fetches its block of ids.
+    fn lasts_one_long_backoff(&self, wait: Wait) -> bool {
+        let config = self.workload(wait.client).and_then(Workload::producer_config);
+        config.is_some_and(|config| {
+            config.retry_backoff > ROUND_TRIP * 3 / 2
+                && wait.period.length().abs_diff(config.retry_backoff) < ROUND_TRIP / 2
+        })
+    }
+
     /// The first event of the round trip that ends at a time.
     pub(crate) fn round_trip_before(&self, time: Time) -> usize {
         self.during(Period::before(time, ROUND_TRIP)).start
@@ -393,6 +403,10 @@ impl ExplanationBuilder<'_, '_> {
             _ if wait.awaited == Awaited::ProducerId && run.lacks_controller(now) => {
                 self.note_controllers(now);
                 Some(Mode::NoController)
+            }
+            _ if wait.awaited == Awaited::ProducerId && run.lasts_one_long_backoff(wait) => {
+                self.note_client_setting(wait.client, "retry.backoff.ms");
+                Some(Mode::ClientTimer)
             }
             _ => None,
         }

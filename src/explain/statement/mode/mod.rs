@@ -404,6 +404,7 @@ modes! {
     FirstBatchOvertaken {
         scenario: "first-batches-rejected",
         prevents: [OneRequestInFlight],
+        costs: [LeaderFailover],
         words: ["OUT_OF_ORDER_SEQUENCE_NUMBER", "KAFKA-15591"],
     }
     TransactionEndedByOthers {

@@ -25,6 +25,8 @@ pub(super) enum Danger {
     OpenTransaction { client: String, topic: String },
     /// This member has records whose processing or commit is not done.
     UnfinishedWork(String),
+    /// A member of this group has committed a record that it never processes.
+    CommitAheadOfWork(String),
 }
 
 impl Danger {
@@ -54,6 +56,9 @@ impl Danger {
                 })
             }
             Danger::UnfinishedWork(member) => has_unfinished_work(outcome, member, at),
+            Danger::CommitAheadOfWork(group) => {
+                timeline.skipped(|_, _| false).iter().any(|record| *record.group == **group)
+            }
         }
     }
 }

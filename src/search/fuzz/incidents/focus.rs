@@ -8,8 +8,11 @@ use std::time::Duration;
 
 use faultline_checker::RunOutcome;
 use faultline_protocol::{machine_of, topic_of};
-use faultline_scenario::{Comparison, Condition, Counter, Scenario, Target, Topic, Variant, When};
+use faultline_scenario::{
+    Comparison, Condition, Counter, Scenario, Target, Topic, Variant, When, Workload,
+};
 use faultline_timeline::records::Record;
+use faultline_trace::{MemberEvent, TraceKind};
 
 use crate::load::end_of_load;
 
@@ -40,6 +43,8 @@ pub(super) struct Focus {
     pub at: Duration,
     /// The first record from then on that each client sends or processes, if a run has shown it.
     of_clients: BTreeMap<String, Chosen>,
+    /// For each member with partitions, a time at which its automatic commit is due.
+    pub first_commits: BTreeMap<String, Duration>,
 }
 
 /// A record with its number in its partition, and the time at which it is sent.
@@ -59,6 +64,7 @@ impl Focus {
             let joined = joined_at(variant, topic);
             let mut focus = Focus::at_fixed_time(variant, topic, 0, joined);
             focus.choose_records(calm, joined);
+            focus.first_commits = first_commits(variant, calm, focus.at.max(joined));
 
             let states = calm.timeline.leaderships().iter();
             let mut states = states.filter(|it| it.partition.name.as_str() == focus.partition);
@@ -80,6 +86,11 @@ impl Focus {
         for topic in distinct_topics(variant) {
             let partition = turn % topic.partitions as usize;
             let mut focus = Focus::at_fixed_time(variant, topic, partition, at);
+            for client in &variant.workloads {
+                let Some(config) = client.consumer_config() else { continue };
+                let due = client.start + config.auto_commit_interval;
+                focus.first_commits.insert(client.name.clone(), due);
+            }
             if has_producer(variant, topic) {
                 let loads = variant.producers().filter(|(name, ..)| **name == topic.name);
                 let rates = loads.filter_map(|(_, load, _)| load.rate);
@@ -102,6 +113,7 @@ impl Focus {
             offset: None,
             at,
             of_clients: BTreeMap::new(),
+            first_commits: BTreeMap::new(),
         }
     }
 
@@ -205,6 +217,33 @@ impl Focus {
     pub fn followers(&self) -> Target {
         Target::Follower(self.partition.clone(), None)
     }
+}
+
+/// The interval of a member's automatic commits begins with its last assignment `before` a time.
+fn first_commits(
+    variant: &Variant,
+    calm: &RunOutcome,
+    before: Duration,
+) -> BTreeMap<String, Duration> {
+    let mut assignments = BTreeMap::new();
+    for event in calm.trace.iter().take_while(|event| event.at <= calm.started_at + before) {
+        if let TraceKind::Member(MemberEvent::Owns { partitions }) = &event.what {
+            assignments
+                .insert(event.machine.as_str(), (!partitions.is_empty()).then_some(event.at));
+        }
+    }
+
+    let first_commit = |member: &Workload| {
+        let assigned_at = (*assignments.get(member.name.as_str())?)?;
+        let interval = member.consumer_config()?.auto_commit_interval;
+
+        // A member with a warm start has its assignment before time zero.
+        let lead =
+            calm.started_at.since(assigned_at).as_nanos().checked_rem(interval.as_nanos())?;
+        let due = assigned_at.since(calm.started_at) + interval - Duration::from_nanos(lead as u64);
+        Some((member.name.clone(), due))
+    };
+    variant.workloads.iter().filter_map(first_commit).collect()
 }
 
 /// By this time, the last client of a topic has started, and has its partitions.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use faultline_config::{Acks, Commits};
+use faultline_config::{Acks, Commits, Stores};
 use faultline_runner::nemesis::fits_budget;
 use faultline_scenario::{
     Action, Comparison, Condition, DiskAction, Fault, FaultKind, Links, Messages, NetworkAction,
@@ -19,7 +19,7 @@ use super::danger::Danger;
 use super::focus::{Focus, Start};
 use crate::conditions::{Conditions, Setup};
 use crate::generate::request_of;
-use crate::lengths::Lengths;
+use crate::lengths::{LENGTH_MAX, Lengths};
 
 /// The kinds that take a server away, with the one that others notice last at the front.
 const SILENT: [FaultKind; 5] = {
@@ -99,6 +99,8 @@ pub(super) struct Schedule {
     pub ends_at: Duration,
     /// Its harm needs records that are older than the allowed lag, and still in the page cache.
     pub needs_old_page_cache: bool,
+    /// Its pauses only choose the moment of its crash, so they need not be tolerated.
+    pub pauses_for_timing: bool,
 }
 
 /// One way to bring an incident about.
@@ -239,10 +241,16 @@ impl<'a> Planner<'a> {
             aims.retain(|aim| self.covers_replicas_hit_by(&aim.moments[0]));
         }
         // Slow links bring a lag of their own, whatever `kinds` says.
-        let is_lag = |fault: &Fault| {
-            incident != SlowBroker && FaultKind::of(fault, self.variant) == Some(FaultKind::Slow)
+        let is_free = |schedule: &Schedule, fault: &Fault| match FaultKind::of(fault, self.variant)
+        {
+            Some(FaultKind::Slow) => incident != SlowBroker,
+            Some(FaultKind::Pause) => schedule.pauses_for_timing,
+            _ => false,
         };
-        aims.retain(|aim| aim.moments[0].faults.iter().all(|it| is_lag(it) || self.allows(it)));
+        aims.retain(|aim| {
+            let schedule = &aim.moments[0];
+            schedule.faults.iter().all(|it| is_free(schedule, it) || self.allows(it))
+        });
         Some((Title { name: incident, unit, struck_by }, aims))
     }
 
@@ -538,7 +546,7 @@ impl<'a> Planner<'a> {
         for member in self.busy_members() {
             aims.extend(plain(self.absences(member)));
             aims.extend(self.crashes_at_work(member));
-            aims.extend(self.crash_after_background_commit(member));
+            aims.extend(self.crash_after_automatic_commit(member));
             if let Some(focus) = self.focus_on_output(member) {
                 aims.push(self.in_transaction(
                     FaultKind::Crash,
@@ -629,41 +637,84 @@ impl<'a> Planner<'a> {
         aims
     }
 
-    /// A background thread commits while the application works on a record, and the member crashes
-    /// before that work is done. A first pause makes the commit due when it ends, so the next one
-    /// comes an interval later. A second pause holds a record back until just before that.
-    fn crash_after_background_commit(&self, member: &Workload) -> Option<Aim> {
-        /// The second pause adds to the wait after the crash, so it stays well below this.
-        const HOLD_MAX: Duration = Duration::from_secs(5);
+    /// A library commits a record that the application still works on, and the member crashes
+    /// before that work is done. Each member of the group takes its turn, because a sticky
+    /// partitioner feeds only one at a time.
+    ///
+    /// Pauses only bring about what a busy member meets by chance. If `kinds` lacks them, this is
+    /// played on slow links, where the waits that they add do not count.
+    fn crash_after_automatic_commit(&self, busy: &Workload) -> Option<Aim> {
+        const MEMBERS_MAX: usize = 8;
+        const ROUND: Duration = Duration::from_secs(7);
 
-        let config = member.consumer_config()?;
-        let interval = config.auto_commit_interval;
-        let work = member.membership()?.processing.min(interval.min(HOLD_MAX) / 4);
-        let is_in_background = config.enable_auto_commit && config.commits() == Commits::Background;
-
-        // A member that outlasts its session joins again, which restarts its interval.
-        let away_max = Lengths::without_standstill(self.variant).consumers;
-        let may_pause =
-            self.tolerates(FaultKind::Pause) && interval < config.session_timeout.min(away_max);
-        if !is_in_background || !may_pause || work.is_zero() || self.has_slow_links {
+        let group = &busy.membership().expect("it is a member").group;
+        let members = self.members_of(group).filter(|it| self.lets_away(it) && commits_ahead(it));
+        let members = members.sorted_by_key(|it| it.name != busy.name).take(MEMBERS_MAX);
+        let members = members.collect_vec();
+        if members.is_empty() || self.has_slow_links == self.tolerates(FaultKind::Pause) {
             return None;
         }
 
-        let focus = self.focus_of(member);
-        let pause = |start, length| failure(FaultKind::Pause, client(member), start, length);
-        let moment = |tenths: u32| {
-            let hold = interval.min(HOLD_MAX) * tenths / 10;
-            let faults = vec![
-                pause(focus.start(), interval),
-                pause(after(1, true, interval - hold), hold - work / 2),
-                restart(member, after(2, true, work * 3 / 4)),
-            ];
-            Schedule::new(faults, focus.at + 2 * interval + self.lengths.servers)
+        let focus = self.focus_of(busy);
+        let mut moments = Vec::new();
+        for round in 0..3 {
+            for member in &members {
+                let interval = member.consumer_config()?.auto_commit_interval;
+                let from = focus.at + interval.max(ROUND) * round;
+                moments.extend(self.crash_after_commit_of(member, &focus, from, round));
+            }
+        }
+
+        // If no commit comes in time, the row says that it has not reached its danger.
+        moments.retain(|schedule| schedule.ends_at <= focus.at + LENGTH_MAX);
+        if moments.is_empty() {
+            moments.push(Schedule::new(vec![restart(busy, focus.start())], focus.at + MOMENT));
+        }
+        Some(Aim { moments, danger: Some(Danger::CommitAheadOfWork(group.clone())) })
+    }
+
+    /// A first pause covers the moment at which a commit is due, so the next one comes exactly an
+    /// interval after its end. A second pause holds records back until just before that, and is
+    /// longer in each `round`. `None` if the member has no partitions.
+    fn crash_after_commit_of(
+        &self,
+        member: &Workload,
+        focus: &Focus,
+        from: Duration,
+        round: u32,
+    ) -> Option<Schedule> {
+        let config = member.consumer_config()?;
+        let interval = config.auto_commit_interval;
+        let processing = member.membership()?.processing;
+
+        // A member that outlasts its session joins again, which restarts its interval.
+        let session = config.session_timeout.saturating_sub(config.heartbeat_interval);
+        let patience = session.min(config.max_poll_interval) / 2;
+        let first = MOMENT.min(interval).min(patience).min(self.lengths.consumers);
+        let second = first * (3 + 2 * round) / 10;
+        let work = processing.min(second / 2);
+
+        let first_due = *focus.first_commits.get(&member.name)?;
+        let intervals = (from + first / 2).saturating_sub(first_due).div_duration_f64(interval);
+        let due = first_due + interval.mul_f64(intervals.ceil());
+        let due = Duration::from_millis(due.as_millis() as u64);
+
+        // A library without a thread for it commits in the poll that follows a record, so it needs
+        // a second one. That may come only with the next fetch, a round trip later.
+        let (lead, past_due) = match config.commits() {
+            Commits::Background => (work / 2, work / 4),
+            _ if round == 0 => (work / 2, processing - work / 4),
+            _ => ((2 * self.trip).min(second / 2), processing + work / 4),
         };
-        Some(Aim {
-            moments: [3, 2, 4, 5, 6, 7].map(moment).into(),
-            danger: Some(Danger::UnfinishedWork(member.name.clone())),
-        })
+
+        let pause = |start, length| failure(FaultKind::Pause, client(member), start, length);
+        let faults = vec![
+            pause((When::At(due - first / 2), Duration::ZERO), first),
+            pause(after(1, true, interval - second), second - lead),
+            restart(member, after(2, true, lead + past_due)),
+        ];
+        let ends_at = due + first + interval + past_due + self.lengths.servers;
+        Some(Schedule { pauses_for_timing: true, ..Schedule::new(faults, ends_at) })
     }
 
     fn client_freezes(&self) -> Vec<Aim> {
@@ -839,7 +890,7 @@ impl Schedule {
     }
 
     fn new(faults: Vec<Fault>, ends_at: Duration) -> Schedule {
-        Schedule { faults, ends_at, needs_old_page_cache: false }
+        Schedule { faults, ends_at, needs_old_page_cache: false, pauses_for_timing: false }
     }
 }
 
@@ -852,6 +903,22 @@ impl From<Schedule> for Aim {
 /// Aims that have one moment each.
 fn plain(schedules: impl IntoIterator<Item = Schedule>) -> Vec<Aim> {
     schedules.into_iter().map(Aim::from).collect()
+}
+
+/// Whether the automatic commits of a member can include records that it is still working on.
+fn commits_ahead(member: &Workload) -> bool {
+    let (Some(config), Some(membership)) = (member.consumer_config(), member.membership()) else {
+        return false;
+    };
+    let is_ahead = match config.stores() {
+        Stores::Processed => false,
+        Stores::EarlierPolls => membership.queue.is_some(),
+        Stores::Position | Stores::HandedOver => {
+            membership.queue.is_some() || config.commits() == Commits::Background
+        }
+    };
+    let has_timer = config.enable_auto_commit && !config.auto_commit_interval.is_zero();
+    is_ahead && has_timer && !membership.processing.is_zero()
 }
 
 fn restart(member: &Workload, start: Start) -> Fault {
