@@ -64,10 +64,17 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
         ("librdkafka", "processing = '1ms'", 30_000, "failed"),
         ("librdkafka", "processing = '1ms'", 60_000, "failed"),
         ("librdkafka", "processing = '1ms'", 3_600_000, "not-reached"),
+        ("librdkafka", "processing = '0ms..200ms'", 5_000, "failed"),
         ("aiokafka", "processing = '1ms'", 5_000, "failed"),
         ("kafka-go", "processing = '1ms'", 0, "failed"),
         ("kafka-go", "processing = '1ms'", 1_000, "failed"),
         ("java", "processing = '5ms', queue = 100", 5_000, "failed"),
+        ("java", "processing = '1ms..100ms', queue = 100", 5_000, "failed"),
+        ("java", "processing = '20ms..40ms', workers = 4, commit = 'after'", 5_000, "failed"),
+        ("sarama", "processing = '20ms..400ms', workers = 4, queue = 100", 1_000, "failed"),
+        ("sarama", "processing = '20ms..400ms', queue = 100", 1_000, "passed"),
+        ("sarama", "processing = '20ms..40ms', workers = 4", 1_000, "passed"),
+        ("java", "processing = '20ms..40ms', workers = 4", 5_000, "passed"),
         ("librdkafka", "processing = '1ms', commit = 'after'", 5_000, "passed"),
         ("java", "processing = '1ms'", 5_000, "passed"),
         ("sarama", "processing = '1ms'", 1_000, "passed"),
@@ -90,6 +97,40 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
         let result = &row(&report, "client-crash")["result"];
         assert_eq!(result, expected, "{library}, {more}, {interval_ms} ms");
     }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_group_whose_early_commit_was_missed_gets_no_pass_beside_one_that_fails() {
+    let (_, report) = fuzz_json(
+        "# No record is skipped.
+        duration = '30s'
+        topic = [{ name = 't', partitions = 3, replication-factor = 3 }]
+        tolerate = { machines = 1, kinds = ['member-crash', 'pause'] }
+        expect = { 'group=found' = { skipped = 0 }, 'group=missed' = { skipped = 0 } }
+
+        [[workload]]
+        kind = 'produce'
+        topic = 't'
+        rate = 10
+
+        [[workload]]
+        kind = 'consume'
+        topic = 't'
+        group = 'found'
+        commit = 'before'
+        processing = '20ms'
+
+        [[workload]]
+        kind = 'consume'
+        topic = 't'
+        group = 'missed'
+        client = 'librdkafka'
+        processing = '20ms'
+        config = { 'auto.offset.reset' = 'earliest', 'auto.commit.interval.ms' = 3600000 }",
+    );
+    let cells = &row(&report, "client-crash")["expectations"];
+    assert_eq!([&cells[0]["passed"], &cells[1]["passed"]], [&false.into(), &Value::Null]);
 }
 
 /// Each of these clients has once made incidents miss their moment, or fail a safe file.

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use faultline_config::{Scope, canonical_name};
 use faultline_fuzz::generate::service::{Service, Settings};
-use faultline_fuzz::incidents::{Case, Row};
+use faultline_fuzz::incidents::{Case, Incident, IncidentResult, Row};
 use faultline_fuzz::reparsed;
 use faultline_run_report::{CheckedRun, FixKind, Language};
 use faultline_runner::pool::{cores, in_order};
@@ -248,30 +248,57 @@ fn the_incidents_still_find_the_generated_weak_setups() {
     assert!(total * 100 >= FOUND_PERCENT * found.len(), "{total} of {}", found.len());
 }
 
-/// Neither the interval of the commits nor the tolerated kinds may hide their loss.
+/// Neither the interval of the commits, nor the time of the work, nor the tolerated kinds may hide
+/// their loss.
 #[test]
 #[ignore = "long; `cargo xtask test weak-setups` runs it"]
-fn a_commit_ahead_of_the_work_is_found_in_every_service() {
+fn a_commit_ahead_of_the_work_never_passes_the_crash_of_its_member() {
     const WITHOUT_PAUSES: &str = "racks = 1\nkinds = ['-pause']";
-    const APPLICATIONS: [&str; 3] = [
-        "consumer.client=librdkafka and processing=2ms and commit=after",
-        "consumer.client=librdkafka and processing=2ms and commit=after and \
-         auto.commit.interval.ms=60000",
-        "consumer.client=java and processing=20ms and commit=after and queue=100",
+    const APPLICATIONS: [(&str, &str); 5] = [
+        (
+            "commit=automatic",
+            "consumer.client=librdkafka and processing=0ms..20ms and commit=after",
+        ),
+        (
+            "commit=automatic",
+            "consumer.client=librdkafka and processing=2ms and commit=after and \
+             auto.commit.interval.ms=60000",
+        ),
+        (
+            "commit=automatic",
+            "consumer.client=java and processing=20ms and commit=after and queue=100",
+        ),
+        (
+            "workers=4",
+            "consumer.client=sarama and processing=20ms..200ms and commit=automatic and queue=100",
+        ),
+        ("workers=4", "consumer.client=java and processing=20ms..200ms and commit=after"),
     ];
 
     let mut pairs = Vec::new();
-    for (application, tolerate) in
+    for ((set, context), tolerate) in
         APPLICATIONS.into_iter().cartesian_product([ZONE, WITHOUT_PAUSES])
     {
-        let weakening = weak("commit=automatic", SKIPPED, tolerate).with(application);
-        pairs.extend(weakening.needs(Needs::NoStage).pairs().take(2));
+        let weakening = weak(set, SKIPPED, tolerate).with(context).needs(Needs::NoStage);
+        pairs.extend(weakening.pairs().take(2));
     }
-    assert_eq!(pairs.len(), 12);
+    assert_eq!(pairs.len(), 20);
 
-    let missed = in_parallel(pairs, |pair| incident_that_finds(&pair).is_none().then_some(pair));
-    let missed = missed.into_iter().flatten().map(|[_, weak]| weak).collect_vec();
-    assert!(missed.is_empty(), "{}", missed.join("\n"));
+    // A thin load may have too few records for several workers.
+    let is_found = |pair: [String; 2]| {
+        if incident_that_finds(&pair).is_some() {
+            return true;
+        }
+        let is_crash = |row: &Row| row.title.name == Incident::ClientCrash;
+        let table = table_until(&read(&pair[1]), is_crash);
+        let crash = table.rows.iter().find(|row| is_crash(row)).unwrap();
+        assert_eq!(crash.result, IncidentResult::NotReached, "{}", pair[1]);
+        assert!(pair[1].contains("workers = 4"), "{}", pair[1]);
+        false
+    };
+    let found = in_parallel(pairs, is_found).into_iter().filter(|is_found| *is_found).count();
+    println!("{found} of 20 are found");
+    assert!(found >= 16);
 }
 
 /// The library cannot play each incident in each of its moments, so it may need a few draws.

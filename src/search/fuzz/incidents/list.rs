@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use faultline_config::{Acks, Commits, Stores};
+use faultline_config::Acks;
 use faultline_runner::nemesis::fits_budget;
 use faultline_scenario::{
     Action, Comparison, Condition, DiskAction, Fault, FaultKind, Links, Messages, NetworkAction,
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::danger::Danger;
+use super::early_commit::{EarlyCommitter, ROUNDS, short_work};
 use super::focus::{Focus, Start};
 use crate::conditions::{Conditions, Setup};
 use crate::generate::request_of;
@@ -546,7 +547,7 @@ impl<'a> Planner<'a> {
         for member in self.busy_members() {
             aims.extend(plain(self.absences(member)));
             aims.extend(self.crashes_at_work(member));
-            aims.extend(self.crash_after_automatic_commit(member));
+            aims.extend(self.crash_after_early_commit(member));
             if let Some(focus) = self.focus_on_output(member) {
                 aims.push(self.in_transaction(
                     FaultKind::Crash,
@@ -603,7 +604,7 @@ impl<'a> Planner<'a> {
     /// A member crashes at several points of its work. A pause before that gives it a whole batch.
     fn crashes_at_work(&self, member: &Workload) -> Vec<Aim> {
         let focus = self.focus_of(member);
-        let processing = member.membership().expect("it is a member").processing;
+        let processing = short_work(member.membership().expect("it is a member"));
         let pause = (3 * self.timeouts.short).min(self.lengths.consumers);
 
         let moment = |half_records: u32, trips: u32| {
@@ -637,32 +638,37 @@ impl<'a> Planner<'a> {
         aims
     }
 
-    /// A library commits a record that the application still works on, and the member crashes
-    /// before that work is done. Each member of the group takes its turn, because a sticky
-    /// partitioner feeds only one at a time.
+    /// A member commits past a record that it still works on, and crashes before that work is done.
+    /// Each member of the group takes its turn, because a sticky partitioner feeds only one at a
+    /// time.
     ///
     /// Pauses only bring about what a busy member meets by chance. If `kinds` lacks them, this is
     /// played on slow links, where the waits that they add do not count.
-    fn crash_after_automatic_commit(&self, busy: &Workload) -> Option<Aim> {
+    fn crash_after_early_commit(&self, busy: &Workload) -> Option<Aim> {
         const MEMBERS_MAX: usize = 8;
-        const ROUND: Duration = Duration::from_secs(7);
 
         let group = &busy.membership().expect("it is a member").group;
-        let members = self.members_of(group).filter(|it| self.lets_away(it) && commits_ahead(it));
-        let members = members.sorted_by_key(|it| it.name != busy.name).take(MEMBERS_MAX);
-        let members = members.collect_vec();
+        let members = self.members_of(group).filter(|it| self.lets_away(it));
+        let members = members.sorted_by_key(|it| it.name != busy.name);
+        let members = members.filter_map(EarlyCommitter::of).take(MEMBERS_MAX).collect_vec();
         if members.is_empty() || self.has_slow_links == self.tolerates(FaultKind::Pause) {
             return None;
         }
 
         let focus = self.focus_of(busy);
         let mut moments = Vec::new();
-        for round in 0..3 {
-            for member in &members {
-                let interval = member.consumer_config()?.auto_commit_interval;
-                let from = focus.at + interval.max(ROUND) * round;
-                moments.extend(self.crash_after_commit_of(member, &focus, from, round));
-            }
+        for (round, member) in (0..ROUNDS).cartesian_product(&members) {
+            let Some(plan) = member.plan(&focus, round, self.trip, self.lengths.consumers) else {
+                continue;
+            };
+            let pause =
+                |start, length| failure(FaultKind::Pause, client(member.workload), start, length);
+
+            let mut faults = vec![pause((When::At(plan.at), Duration::ZERO), plan.first)];
+            faults.extend(plan.second.map(|(gap, length)| pause(after(1, true, gap), length)));
+            faults.push(restart(member.workload, after(faults.len(), true, plan.until_crash)));
+            let ends_at = plan.crashes_at() + self.lengths.servers;
+            moments.push(Schedule { pauses_for_timing: true, ..Schedule::new(faults, ends_at) });
         }
 
         // If no commit comes in time, the row says that it has not reached its danger.
@@ -671,50 +677,6 @@ impl<'a> Planner<'a> {
             moments.push(Schedule::new(vec![restart(busy, focus.start())], focus.at + MOMENT));
         }
         Some(Aim { moments, danger: Some(Danger::CommitAheadOfWork(group.clone())) })
-    }
-
-    /// A first pause covers the moment at which a commit is due, so the next one comes exactly an
-    /// interval after its end. A second pause holds records back until just before that, and is
-    /// longer in each `round`. `None` if the member has no partitions.
-    fn crash_after_commit_of(
-        &self,
-        member: &Workload,
-        focus: &Focus,
-        from: Duration,
-        round: u32,
-    ) -> Option<Schedule> {
-        let config = member.consumer_config()?;
-        let interval = config.auto_commit_interval;
-        let processing = member.membership()?.processing;
-
-        // A member that outlasts its session joins again, which restarts its interval.
-        let session = config.session_timeout.saturating_sub(config.heartbeat_interval);
-        let patience = session.min(config.max_poll_interval) / 2;
-        let first = MOMENT.min(interval).min(patience).min(self.lengths.consumers);
-        let second = first * (3 + 2 * round) / 10;
-        let work = processing.min(second / 2);
-
-        let first_due = *focus.first_commits.get(&member.name)?;
-        let intervals = (from + first / 2).saturating_sub(first_due).div_duration_f64(interval);
-        let due = first_due + interval.mul_f64(intervals.ceil());
-        let due = Duration::from_millis(due.as_millis() as u64);
-
-        // A library without a thread for it commits in the poll that follows a record, so it needs
-        // a second one. That may come only with the next fetch, a round trip later.
-        let (lead, past_due) = match config.commits() {
-            Commits::Background => (work / 2, work / 4),
-            _ if round == 0 => (work / 2, processing - work / 4),
-            _ => ((2 * self.trip).min(second / 2), processing + work / 4),
-        };
-
-        let pause = |start, length| failure(FaultKind::Pause, client(member), start, length);
-        let faults = vec![
-            pause((When::At(due - first / 2), Duration::ZERO), first),
-            pause(after(1, true, interval - second), second - lead),
-            restart(member, after(2, true, lead + past_due)),
-        ];
-        let ends_at = due + first + interval + past_due + self.lengths.servers;
-        Some(Schedule { pauses_for_timing: true, ..Schedule::new(faults, ends_at) })
     }
 
     fn client_freezes(&self) -> Vec<Aim> {
@@ -903,22 +865,6 @@ impl From<Schedule> for Aim {
 /// Aims that have one moment each.
 fn plain(schedules: impl IntoIterator<Item = Schedule>) -> Vec<Aim> {
     schedules.into_iter().map(Aim::from).collect()
-}
-
-/// Whether the automatic commits of a member can include records that it is still working on.
-fn commits_ahead(member: &Workload) -> bool {
-    let (Some(config), Some(membership)) = (member.consumer_config(), member.membership()) else {
-        return false;
-    };
-    let is_ahead = match config.stores() {
-        Stores::Processed => false,
-        Stores::EarlierPolls => membership.queue.is_some(),
-        Stores::Position | Stores::HandedOver => {
-            membership.queue.is_some() || config.commits() == Commits::Background
-        }
-    };
-    let has_timer = config.enable_auto_commit && !config.auto_commit_interval.is_zero();
-    is_ahead && has_timer && !membership.processing.is_zero()
 }
 
 fn restart(member: &Workload, start: Start) -> Fault {

@@ -16,6 +16,7 @@
 
 mod danger;
 mod drawn;
+mod early_commit;
 mod focus;
 mod list;
 mod row;

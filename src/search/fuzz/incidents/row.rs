@@ -11,6 +11,7 @@ use faultline_verdict::{Check, CheckedRun, ExpectationReport, Language, Metric, 
 use serde::{Deserialize, Serialize};
 
 use super::Title;
+use super::danger::Danger;
 use super::run::IncidentRun;
 use crate::conditions::{Changes, Conditions, NotApplicable, allows_no_harm, with_only_harm};
 use crate::known;
@@ -234,7 +235,7 @@ impl Cell {
         }
     }
 
-    /// A cell without a value. Without a `reason`, its run has ended without a result.
+    /// A cell without a value. Without a `reason`, its run could not check it.
     fn empty(column: &Expectation, reason: Option<NotApplicable>) -> Cell {
         let place =
             serde_json::json!({ "topic": column.topic, "group": column.group, "cluster": null });
@@ -370,6 +371,7 @@ fn cells_of(run: &IncidentRun, columns: &[Expectation]) -> Vec<Cell> {
             Some(cell) if cell.has_failed() => {
                 Cell { needs_slow_links: run.conditions == Conditions::SlowLinks, ..cell.clone() }
             }
+            Some(_) if has_missed_danger_of(run, column) => Cell::empty(column, None),
             Some(cell) if run.is_complete || last.failure.is_some() => cell.clone(),
             _ if let Some(reason) = run.changes.exempts(column) => {
                 Cell::empty(column, Some(reason))
@@ -381,6 +383,14 @@ fn cells_of(run: &IncidentRun, columns: &[Expectation]) -> Vec<Cell> {
         cells.push(cell);
     }
     cells
+}
+
+/// Whether a run was to show that a group skips records, and has missed its moment. That column
+/// then gets no ✓, also if another group fails the row.
+fn has_missed_danger_of(run: &IncidentRun, column: &Expectation) -> bool {
+    let Some((Danger::CommitAheadOfWork(group), false)) = &run.danger else { return false };
+    let is_of_group = column.group.as_ref().is_none_or(|it| it == group);
+    is_of_group && column.metric == Metric::Skipped.name()
 }
 
 /// The fewest brokers that held a record at its acknowledgement. `None` if there was none.

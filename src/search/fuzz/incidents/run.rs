@@ -306,7 +306,7 @@ fn under(setup: &Setup, schedule: &Schedule, clause: &str) -> Option<(Scenario, 
         scenario.title += " Writeback is off, to show a power loss just before it.";
     }
     if schedule.pauses_for_timing {
-        scenario.title += " Two pauses let a commit fall into its work, as chance does under load.";
+        scenario.title += " Its pauses let a commit fall into its work, as chance does under load.";
     }
     Some((reparsed(&scenario)?, changes))
 }
