@@ -332,6 +332,14 @@ impl Workload {
         self.uses(topic) && self.transactional_id().is_some()
     }
 
+    /// Whether it is a member with several workers that can have records at the same time.
+    pub fn works_in_parallel(&self) -> bool {
+        let (Some(config), Some(member)) = (self.consumer_config(), self.membership()) else {
+            return false;
+        };
+        member.workers > 1 && (member.queue.is_some() || config.max_poll_records > 1)
+    }
+
     /// Whether it reads with `isolation.level=read_committed`.
     pub fn reads_committed(&self) -> bool {
         self.consumer_config()

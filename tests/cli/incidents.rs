@@ -74,6 +74,7 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
         ("sarama", "processing = '20ms..400ms', workers = 4, queue = 100", 1_000, "failed"),
         ("sarama", "processing = '20ms..400ms', queue = 100", 1_000, "passed"),
         ("sarama", "processing = '20ms..40ms', workers = 4", 1_000, "passed"),
+        ("java", "processing = '20ms', workers = 4, commit = 'after'", 5_000, "not-reached"),
         ("java", "processing = '20ms..40ms', workers = 4", 5_000, "passed"),
         ("librdkafka", "processing = '1ms', commit = 'after'", 5_000, "passed"),
         ("java", "processing = '1ms'", 5_000, "passed"),

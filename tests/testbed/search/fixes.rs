@@ -389,6 +389,12 @@ fn a_number_moves_back_to_a_round_one_and_a_failed_record_has_no_longer_wait_tha
 }
 
 #[test]
+fn a_pool_never_gets_commits_of_single_workers_as_its_fix() {
+    let answer = answer_on("pool-with-automatic-commits");
+    assert_has(&answer, &["--set commit=after", "--set workers=1"]);
+}
+
+#[test]
 fn a_change_that_harms_an_ordinary_day_is_a_trade() {
     let answer = answer_on("fast-request-commits-past-slow");
     assert_has(&answer, &["workers=20", "Each of several workers", "Trade --set workers=1"]);

@@ -62,8 +62,9 @@ impl<'a> EarlyCommitter<'a> {
         }
 
         let has_queue = membership.queue.is_some();
-        let is_parallel = membership.workers > 1 && (has_queue || config.max_poll_records > 1);
-        let is_out_of_order = is_parallel && !membership.processing_spread.is_zero();
+        // The model gives a fixed `processing` no race, which real threads have. So such a pool
+        // does not reach its danger, and gets no pass.
+        let is_out_of_order = workload.works_in_parallel();
         let has_timer = config.enable_auto_commit && !config.auto_commit_interval.is_zero();
         let is_in_background = config.commits() == Commits::Background;
 
