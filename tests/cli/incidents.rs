@@ -134,6 +134,32 @@ fn a_group_whose_early_commit_was_missed_gets_no_pass_beside_one_that_fails() {
     assert_eq!([&cells[0]["passed"], &cells[1]["passed"]], [&false.into(), &Value::Null]);
 }
 
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_long_limit_and_a_long_commit_interval_still_find_the_skip() {
+    let (_, report) = fuzz_json(
+        "# No record is skipped.
+        duration = '30s'
+        topic = [{ name = 't', partitions = 3, replication-factor = 3 }]
+        tolerate = { machines = 1, kinds = ['member-crash', 'pause'] }
+        expect.'*' = { skipped = 0, processing-delay = '< 10m' }
+
+        [[workload]]
+        kind = 'produce'
+        topic = 't'
+        rate = 2
+
+        [[workload]]
+        kind = 'consume'
+        topic = 't'
+        group = 'g'
+        client = 'librdkafka'
+        processing = '20ms'
+        config = { 'auto.offset.reset' = 'earliest', 'auto.commit.interval.ms' = 300000 }",
+    );
+    assert_eq!(row(&report, "client-crash")["result"], "failed");
+}
+
 /// Each of these clients has once made incidents miss their moment, or fail a safe file.
 const FURTHER_CLIENTS: [&str; 4] = [
     "kind = 'produce', acks = 'all', records = 1000, start = 'past'",

@@ -3,9 +3,9 @@
 //! The settings are compared after they have taken effect. So it does not matter which row has
 //! made a change, or whether the file sets a key for a topic or for the brokers.
 
-use faultline_config::EffectiveTopicConfig;
+use faultline_config::{EffectiveTopicConfig, Stores};
 use faultline_explanation::Harm;
-use faultline_scenario::Variant;
+use faultline_scenario::{CommitStyle, Variant};
 use faultline_verdict::CheckedRun;
 use itertools::Itertools as _;
 
@@ -18,6 +18,8 @@ pub enum Guarantee {
     Retention,
     /// A member finishes each record before it begins the next.
     Order,
+    /// A commit never passes the record of a slower worker.
+    CommitOrder,
     /// The producers write at their rate.
     Load,
     /// A producer stops an earlier one with the same transactional id.
@@ -47,6 +49,12 @@ impl Guarantee {
             weakened.push(Guarantee::Order);
         }
 
+        if groups_with_racing_commits(after)
+            .any(|it| !groups_with_racing_commits(before).contains(&it))
+        {
+            weakened.push(Guarantee::CommitOrder);
+        }
+
         if transactional_ids(after) > transactional_ids(before) {
             weakened.push(Guarantee::Fencing);
         }
@@ -64,6 +72,7 @@ impl Guarantee {
             Guarantee::Durability => &[Harm::Lost],
             Guarantee::Retention => &[Harm::Deleted, Harm::Skipped],
             Guarantee::Order => &[Harm::Reordered, Harm::Skipped],
+            Guarantee::CommitOrder => &[Harm::Skipped],
             Guarantee::Load => &[],
             Guarantee::Fencing => &[Harm::Duplicated],
         }
@@ -124,4 +133,14 @@ fn deletes_sooner(old: &EffectiveTopicConfig, new: &EffectiveTopicConfig) -> boo
 fn groups_with_pools(variant: &Variant) -> impl Iterator<Item = &String> {
     let members = variant.workloads.iter().filter_map(|workload| workload.membership());
     members.filter(|member| member.workers > 1).map(|member| &member.group)
+}
+
+/// Each of their workers commits or stores its own record. Real threads then overtake each other,
+/// also if the file gives them all the same `processing`, with which no run would show that.
+fn groups_with_racing_commits(variant: &Variant) -> impl Iterator<Item = &String> {
+    variant.workloads.iter().filter(|it| it.works_in_parallel()).filter_map(|workload| {
+        let (config, member) = (workload.consumer_config()?, workload.membership()?);
+        let stores_each = config.enable_auto_commit && config.stores() == Stores::Processed;
+        (member.commit == CommitStyle::After || stores_each).then_some(&member.group)
+    })
 }

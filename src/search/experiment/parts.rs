@@ -6,7 +6,7 @@ use std::ops::{Index, IndexMut};
 use faultline_scenario::{Scenario, Variant};
 use faultline_verdict::Step;
 
-use crate::candidates::dependent_of;
+use crate::candidates::with_heartbeat;
 use crate::edit::{Change, Edit};
 use crate::fixes::Case;
 use crate::goal::BrokenLimit;
@@ -170,19 +170,11 @@ impl Parts {
         self.all.iter().filter_map(Part::edit).any(|edit| edit.key == key)
     }
 
-    fn has_edit_like(&self, other: &Edit) -> bool {
-        let mut edits = self.all.iter().filter_map(Part::edit);
-        edits.any(|edit| edit.key == other.key && edit.groups == other.groups)
-    }
-
     /// All parts as one change of a `variant`.
     pub fn change(&self, variant: &Variant) -> Change {
         let mut whole = Change::of(Vec::new());
         for Part { change, .. } in &self.all {
-            for edit in &change.edits {
-                let dependent = dependent_of(edit, variant).filter(|it| !self.has_edit_like(it));
-                whole.edits.extend([edit.clone()].into_iter().chain(dependent));
-            }
+            whole.edits.extend(change.edits.iter().flat_map(|it| with_heartbeat(it, variant)));
             whole.alterations.extend(change.alterations.iter().cloned());
         }
         whole.procedure = self.procedure().cloned();

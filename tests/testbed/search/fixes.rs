@@ -392,6 +392,12 @@ fn a_number_moves_back_to_a_round_one_and_a_failed_record_has_no_longer_wait_tha
 fn a_pool_never_gets_commits_of_single_workers_as_its_fix() {
     let answer = answer_on("pool-with-automatic-commits");
     assert_has(&answer, &["--set commit=after", "--set workers=1"]);
+
+    // One worker is too slow for this limit, and more of them would skip records again.
+    let text = include_str!("../../fixtures/fixes/pool-with-automatic-commits.toml");
+    let limited = text.replace("skipped = 0", "skipped = 0, lag = '< 36'");
+    let answer = printed(&investigated(&limited, 0));
+    assert!(!answer.contains("workers=8"), "{answer}");
 }
 
 #[test]

@@ -195,7 +195,10 @@ modes! {
     }
     CommitBeforeProcessing {
         scenario: "commit-before-processing",
-        prevents: [NoAutoOffsetStore, CommitAfterProcessing, OneWorker],
+        prevents: [
+            NoAutoOffsetStore, CommitAfterProcessing, OneWorker, NoAutoOffsetStore + OneWorker,
+            CommitAfterProcessing + OneWorker,
+        ],
         does_not: [ResetToEarliest],
         costs: [ProcessedNotCommitted, RebalanceBeforeCommit, ConsumerBacklog],
         words: [

@@ -827,7 +827,8 @@ caveats =
     .slow-broker = A broker that is only slow then gets retries.
     .isr-shrinks = Followers then leave the ISR sooner in a burst.
     .all-clients = This is the setting of the brokers, so it applies to all clients.
-    .pool-by-key = A pool keeps the order if it gives all records of a key or a partition to one thread.
+    .pool-by-key = A pool keeps the order if it gives all records of a key or a partition to one thread. It skips none
+        if it commits only up to its oldest unfinished record.
     .offsets-still-expire = A group that stays away for longer still loses its offsets.
     .next-refresh = The members still do not know a new partition or leader until their next refresh.
     .broker-time = Consumers then get the broker's time instead of the producer's.

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use faultline_config::{Acks, GroupProtocol, Heartbeats, Partitioner, ShareOffsetReset, Trait};
+use faultline_config::{
+    Acks, Commits, GroupProtocol, Heartbeats, Partitioner, ShareOffsetReset, Trait,
+};
 use faultline_scenario::{CommitStyle, OnError, OnSendError, Variant};
 use faultline_statement::CandidateKind;
 use faultline_verdict::{CheckedRun, Metric};
@@ -373,10 +375,14 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             when(it.consumer()?.client.has("enable.auto.offset.store"), false)
         })]),
         CommitAfterProcessing => Rows(vec![row(Consumer, "commit", |it| {
-            when(
-                matches!(it.member()?.commit, CommitStyle::Before | CommitStyle::Automatic),
-                "after",
-            )
+            // A pool without a queue has finished its records when its next poll commits them.
+            let member = it.member()?;
+            let is_in_poll = member.queue.is_none() && it.consumer()?.commits() == Commits::InPoll;
+            let applies = match member.commit {
+                CommitStyle::Automatic => !(member.workers > 1 && is_in_poll),
+                other => other == CommitStyle::Before,
+            };
+            when(applies, "after")
         })]),
         CommitInTransaction => Rows(vec![
             row(Consumer, "commit", |it| {

@@ -5,7 +5,6 @@
 //! The trials then decide whether a change helps.
 
 mod candidate_edits;
-mod dependents;
 mod seen;
 mod timers;
 
@@ -20,9 +19,9 @@ use faultline_verdict::{CheckedRun, Occurrence};
 use itertools::Itertools as _;
 
 use self::candidate_edits::{CandidateEdit, EXACTLY_ONCE, NEWEST_RELEASE, Row, candidate_edit};
-pub(crate) use self::dependents::dependent_of;
 pub(crate) use self::seen::ROUND_MS;
 use self::seen::Seen;
+pub(crate) use self::timers::with_heartbeat;
 use crate::edit::{Alteration, Change, Edit, Place};
 use crate::moves;
 

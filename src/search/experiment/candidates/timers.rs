@@ -9,8 +9,9 @@ use faultline_scenario::{Output, Role, Variant, Workload};
 use faultline_statement::CandidateKind;
 use itertools::Itertools as _;
 
-use super::seen::ROUND_MS;
+use super::seen::{ROUND_MS, rounded_down};
 use crate::edit::{Change, Edit, Place};
+use crate::owners;
 
 /// A timer that ends a wait, and that may be shortened.
 struct Timer {
@@ -111,6 +112,28 @@ fn edits(variant: &Variant, kind: Limit, timer: &Timer, value_ms: u64) -> Vec<Ed
         ));
     }
     edits
+}
+
+/// An edit, and the shorter interval of heartbeats that it needs if it shortens a session. Three
+/// heartbeats should fit into one.
+pub(crate) fn with_heartbeat(edit: &Edit, variant: &Variant) -> Vec<Edit> {
+    let key = match edit.key.as_str() {
+        "broker.session.timeout.ms" => "broker.heartbeat.interval.ms",
+        "session.timeout.ms" => "heartbeat.interval.ms",
+        _ => return vec![edit.clone()],
+    };
+    let Ok(session_ms) = edit.value.parse::<u64>() else { return vec![edit.clone()] };
+
+    let value = rounded_down(session_ms / 3).to_string();
+    let heartbeat = Edit { key: key.to_owned(), value, caveat: None, ..edit.clone() };
+    let intervals = owners::of(&heartbeat, variant).into_iter().filter_map(|it| it.value);
+    let longest_ms = intervals.filter_map(|it| it.parse::<u64>().ok()).max();
+
+    if longest_ms > Some(session_ms / 3) {
+        vec![edit.clone(), heartbeat]
+    } else {
+        vec![edit.clone()]
+    }
 }
 
 /// Lets a broker begin some work sooner, if an explanation says that this key has kept it waiting.

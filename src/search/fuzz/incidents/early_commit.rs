@@ -62,20 +62,22 @@ impl<'a> EarlyCommitter<'a> {
         }
 
         let has_queue = membership.queue.is_some();
-        // The model gives a fixed `processing` no race, which real threads have. So such a pool
-        // does not reach its danger, and gets no pass.
-        let is_out_of_order = workload.works_in_parallel();
-        let has_timer = config.enable_auto_commit && !config.auto_commit_interval.is_zero();
+        let is_pool = workload.works_in_parallel();
         let is_in_background = config.commits() == Commits::Background;
+        let has_timer = config.enable_auto_commit && !config.auto_commit_interval.is_zero();
+        let commits_during_work = has_timer && (is_in_background || has_queue);
 
-        let way = match config.stores() {
-            _ if membership.commit == CommitStyle::After && is_out_of_order => Way::ByWorker,
-            _ if !has_timer || !(is_in_background || has_queue) => return None,
-            Stores::Processed if is_out_of_order => Way::StoredByWorker,
-            Stores::Processed => return None,
-            Stores::EarlierPolls if !has_queue => return None,
-            _ if is_in_background => Way::InBackground,
-            _ => Way::InPoll,
+        let way = if membership.commit == CommitStyle::After && is_pool {
+            Way::ByWorker
+        } else if commits_during_work {
+            match config.stores() {
+                Stores::Processed => is_pool.then_some(Way::StoredByWorker)?,
+                Stores::EarlierPolls if !has_queue => return None,
+                _ if is_in_background => Way::InBackground,
+                _ => Way::InPoll,
+            }
+        } else {
+            return None;
         };
         Some(EarlyCommitter { workload, config, membership, way })
     }
@@ -118,7 +120,7 @@ impl<'a> EarlyCommitter<'a> {
             Way::InPoll if round == 0 => (work / 2, mean - work / 4),
             Way::InPoll => (2 * trip, mean + spread * (round % 2) / 2 + work / 4),
             Way::StoredByWorker => (into_backlog, work / 4),
-            Way::InBackground | Way::ByWorker => (work / 2, work / 4),
+            _ => (work / 2, work / 4),
         };
         let lead = lead.min(hold * 3 / 4);
 

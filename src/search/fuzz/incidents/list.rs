@@ -9,6 +9,7 @@ use faultline_scenario::{
     ProcessAction, Roll, Target, Timeouts, Variant, When, Workload,
 };
 use faultline_statement::words::Language;
+use faultline_verdict::Metric;
 use faultline_world::sim::{Direction, DiskScope, Survivors};
 use itertools::Itertools as _;
 use kafka_protocol::messages::ApiKey;
@@ -651,14 +652,16 @@ impl<'a> Planner<'a> {
         let members = self.members_of(group).filter(|it| self.lets_away(it));
         let members = members.sorted_by_key(|it| it.name != busy.name);
         let members = members.filter_map(EarlyCommitter::of).take(MEMBERS_MAX).collect_vec();
-        if members.is_empty() || self.has_slow_links == self.tolerates(FaultKind::Pause) {
+        let needs_slow_links = !self.tolerates(FaultKind::Pause);
+        if members.is_empty() || self.has_slow_links != needs_slow_links {
             return None;
         }
 
         let focus = self.focus_of(busy);
         let mut moments = Vec::new();
         for (round, member) in (0..ROUNDS).cartesian_product(&members) {
-            let Some(plan) = member.plan(&focus, round, self.trip, self.lengths.consumers) else {
+            let plan = member.plan(&focus, round, self.trip, self.lengths.consumers);
+            let Some(plan) = plan.filter(|it| it.crashes_at() <= focus.at + LENGTH_MAX) else {
                 continue;
             };
             let pause =
@@ -672,11 +675,14 @@ impl<'a> Planner<'a> {
         }
 
         // If no commit comes in time, the row says that it has not reached its danger.
-        moments.retain(|schedule| schedule.ends_at <= focus.at + LENGTH_MAX);
         if moments.is_empty() {
             moments.push(Schedule::new(vec![restart(busy, focus.start())], focus.at + MOMENT));
         }
-        Some(Aim { moments, danger: Some(Danger::CommitAheadOfWork(group.clone())) })
+
+        // Without a limit on skipped records, no cell depends on that moment.
+        let limits_skips = self.variant.expect.iter().any(|it| it.metric == Metric::Skipped.name());
+        let danger = limits_skips.then(|| Danger::CommitAheadOfWork(group.clone()));
+        Some(Aim { moments, danger })
     }
 
     fn client_freezes(&self) -> Vec<Aim> {
