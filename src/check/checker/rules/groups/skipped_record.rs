@@ -20,7 +20,7 @@ pub fn check(
     state: &ClusterState,
     history: &History,
 ) -> Vec<(TopicPartition, ViolationKind, Ruling)> {
-    let skipped = state.groups.skipped(history);
+    let skipped = state.groups.skipped(history, state.settings.has_programs);
     let checker = LazyCell::new(|| Checker::new(state, history));
     skipped.into_iter().filter_map(|skipped| rule_on(&checker, skipped)).collect()
 }

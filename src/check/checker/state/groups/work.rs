@@ -151,8 +151,11 @@ impl Groups {
 
     /// Finds the acknowledged records that an at-least-once group has committed past without
     /// processing them. An application may skip a record on purpose.
-    pub(crate) fn skipped(&self, history: &History) -> Vec<Skipped> {
-        let acknowledged = std::cell::LazyCell::new(|| acknowledged(history));
+    ///
+    /// If the run `has_programs`, only offsets are compared. A member knows a record by its payload,
+    /// and the history by another number.
+    pub(crate) fn skipped(&self, history: &History, has_programs: bool) -> Vec<Skipped> {
+        let acknowledged = std::cell::LazyCell::new(|| acknowledged(history, has_programs));
         let mut skipped = Vec::new();
         for (id, group) in &self.groups {
             if !group.guarantee.is_some_and(|guarantee| guarantee.is_at_least_once) {
@@ -207,7 +210,7 @@ impl Group {
 /// is the one which was read there last. An unclean election can give an offset to a second record.
 type Acknowledged<'a> = BTreeMap<&'a str, BTreeMap<i64, Option<u64>>>;
 
-fn acknowledged(history: &History) -> Acknowledged<'_> {
+fn acknowledged(history: &History, has_programs: bool) -> Acknowledged<'_> {
     let mut acknowledged = Acknowledged::new();
     let mut sent = FxHashSet::default();
     let succeeded = || history.iter().filter(|event| event.kind == EventType::Ok);
@@ -216,6 +219,9 @@ fn acknowledged(history: &History) -> Acknowledged<'_> {
             acknowledged.entry(key.as_str()).or_default().insert(offset, None);
             sent.insert((key, offset, value.as_u64()));
         }
+    }
+    if has_programs {
+        return acknowledged;
     }
 
     for (key, offset, value) in succeeded().flat_map(Operation::polled) {

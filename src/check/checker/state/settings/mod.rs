@@ -26,6 +26,8 @@ pub(crate) struct Settings {
     pub brokers: BrokerConfig,
     pub broker_count: i64,
     pub clients: BTreeMap<Name, Client>,
+    /// A user's program takes part. The history gives its records numbers that their payloads lack.
+    pub has_programs: bool,
     /// The schedule of faults.
     pub actions: Vec<Action>,
     /// The faults that have started, in that order.
@@ -63,6 +65,8 @@ impl Settings {
             brokers: cluster.config.clone(),
             broker_count: i64::from(cluster.brokers) - variant.later_brokers().count() as i64,
             clients: variant.workloads.iter().map(client).collect(),
+            has_programs: variant.has_command_workloads()
+                || variant.workloads.iter().any(|workload| workload.program().is_some()),
             actions: variant.faults.iter().map(|fault| fault.action.clone()).collect(),
             declared: variant.topics.clone(),
             ..Settings::default()
