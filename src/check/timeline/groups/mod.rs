@@ -289,6 +289,14 @@ impl Timeline {
         waiting
     }
 
+    /// The time of a member's last assignment, if it had partitions `at` some time.
+    pub fn assigned_at(&self, member: &str, at: Time) -> Option<Time> {
+        let mut all = self.groups.groups.iter().flat_map(|group| &group.ownerships);
+        let is_in_force =
+            |it: &Ownership| it.from.at <= at && it.until.is_none_or(|until| at < until.at);
+        all.find(|it| *it.member == *member && is_in_force(it)).map(|it| it.from.at)
+    }
+
     /// The topics that groups have touched, and those of share groups.
     pub fn topics_of_groups(&self) -> BTreeSet<Name> {
         let mut topics = self.topics_of_share_groups();

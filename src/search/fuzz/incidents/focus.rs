@@ -12,7 +12,6 @@ use faultline_scenario::{
     Comparison, Condition, Counter, Scenario, Target, Topic, Variant, When, Workload,
 };
 use faultline_timeline::records::Record;
-use faultline_trace::{MemberEvent, TraceKind};
 
 use crate::load::end_of_load;
 
@@ -225,16 +224,8 @@ fn first_commits(
     calm: &RunOutcome,
     before: Duration,
 ) -> BTreeMap<String, Duration> {
-    let mut assignments = BTreeMap::new();
-    for event in calm.trace.iter().take_while(|event| event.at <= calm.started_at + before) {
-        if let TraceKind::Member(MemberEvent::Owns { partitions }) = &event.what {
-            assignments
-                .insert(event.machine.as_str(), (!partitions.is_empty()).then_some(event.at));
-        }
-    }
-
     let first_commit = |member: &Workload| {
-        let assigned_at = (*assignments.get(member.name.as_str())?)?;
+        let assigned_at = calm.timeline.assigned_at(&member.name, calm.started_at + before)?;
         let interval = member.consumer_config()?.auto_commit_interval;
 
         // A member with a warm start has its assignment before time zero.

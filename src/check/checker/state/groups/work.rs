@@ -152,8 +152,8 @@ impl Groups {
     /// Finds the acknowledged records that an at-least-once group has committed past without
     /// processing them. An application may skip a record on purpose.
     ///
-    /// If the run `has_programs`, only offsets are compared. A member knows a record by its payload,
-    /// and the history by another number.
+    /// If the run `has_programs`, only offsets are compared. A member knows a record by its
+    /// payload, and the history by another number.
     pub(crate) fn skipped(&self, history: &History, has_programs: bool) -> Vec<Skipped> {
         let acknowledged = std::cell::LazyCell::new(|| acknowledged(history, has_programs));
         let mut skipped = Vec::new();
