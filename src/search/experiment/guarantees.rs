@@ -67,7 +67,11 @@ impl Guarantee {
         weakened
     }
 
-    fn protects_from(self) -> &'static [Harm] {
+    pub(crate) fn protects_from(self, harm: Harm) -> bool {
+        self.prevented().iter().any(|it| it.counted_as() == harm.counted_as())
+    }
+
+    fn prevented(self) -> &'static [Harm] {
         match self {
             Guarantee::Durability => &[Harm::Lost],
             Guarantee::Retention => &[Harm::Deleted, Harm::Skipped],
@@ -101,7 +105,7 @@ impl Expected {
     }
 
     pub(crate) fn relies_on(&self, guarantee: Guarantee) -> bool {
-        guarantee.protects_from().iter().any(|harm| self.limits(*harm))
+        self.0.iter().any(|harm| guarantee.protects_from(*harm))
     }
 }
 

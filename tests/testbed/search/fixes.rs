@@ -393,11 +393,32 @@ fn a_pool_never_gets_commits_of_single_workers_as_its_fix() {
     let answer = answer_on("pool-with-automatic-commits");
     assert_has(&answer, &["--set commit=after", "--set workers=1"]);
 
-    // One worker is too slow for this limit, and more of them would skip records again.
     let text = include_str!("../../fixtures/fixes/pool-with-automatic-commits.toml");
-    let limited = text.replace("skipped = 0", "skipped = 0, lag = '< 36'");
-    let answer = printed(&investigated(&limited, 0));
-    assert!(!answer.contains("workers=8"), "{answer}");
+    let (without_limit, _) = text.split_once("[expect]").unwrap();
+    assert_has(&printed(&investigated(without_limit, 0)), &["--set workers=1"]);
+
+    // One worker is too slow for this limit, and more of them would skip records again.
+    let limited = "# A pool commits first.
+        topic = [{ name = 't', replication-factor = 3 }]
+        expect.'*' = { skipped = 0, lag = '< 60' }
+        [[workload]]
+        kind = 'produce'
+        topic = 't'
+        acks = 'all'
+        records = 150
+        rate = 12
+        [[workload]]
+        kind = 'consume'
+        topic = 't'
+        group = 'pool'
+        workers = 4
+        commit = 'before'
+        processing = '200ms'
+        config = { 'auto.offset.reset' = 'earliest', 'group.instance.id' = 'a' }
+        end = 'crash'
+        end-at = '10s'
+        back-after = '1s'";
+    assert_has(&printed(&investigated(limited, 0)), &["Closest --set commit=after"]);
 }
 
 #[test]

@@ -385,7 +385,7 @@ impl<'s> Search<'s, '_> {
 
     /// Returns `None` if the parts change nothing, give an invalid file, or may not be tried.
     fn new_attempt(&self, parts: Parts, reason: Reason, is_unrelated: bool) -> Option<Attempt> {
-        let FailingRun { file, goal, copy, changes, .. } = *self.subject;
+        let FailingRun { file, lead, goal, copy, changes, .. } = *self.subject;
         let change = parts.change(file.variant());
         let edited = file.edited(&change, goal.must_pass)?;
 
@@ -396,7 +396,9 @@ impl<'s> Search<'s, '_> {
             Changes::ForAnyFault => !change.alters_faults() && weakened.is_empty(),
             Changes::All => true,
         };
-        if !is_allowed || weakened.iter().any(|it| is_unrelated || self.expected.relies_on(*it)) {
+        let is_needed =
+            |it: &Guarantee| it.protects_from(lead.harm) || self.expected.relies_on(*it);
+        if !is_allowed || weakened.iter().any(|it| is_unrelated || is_needed(it)) {
             return None;
         }
 
