@@ -85,7 +85,7 @@ impl Incidents {
         }
 
         let tolerance = self.0.own.variants[0].tolerance.as_ref();
-        match self.0.gap().map(str::to_owned).or_else(|| self.0.tested.gap(tolerance)) {
+        match self.0.gap().or_else(|| self.0.tested.gap(tolerance)) {
             Some(gap) => Err(Error(format!("\n{self}Not passed: {gap}."))),
             None => Ok(()),
         }

@@ -87,7 +87,7 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
              {more}, config = {{ 'auto.offset.reset' = 'earliest', \
              'auto.commit.interval.ms' = {interval_ms} }}"
         );
-        let (_, report) = fuzz_json(&format!(
+        let (code, report) = fuzz_json(&format!(
             "# No record is skipped.
             duration = '30s'
             topic = [{{ name = 't', partitions = 3, replication-factor = 3 }}]
@@ -97,6 +97,7 @@ fn a_crash_skips_a_record_if_the_library_commits_it_before_its_work_is_done() {
         ));
         let result = &row(&report, "client-crash")["result"];
         assert_eq!(result, expected, "{library}, {more}, {interval_ms} ms");
+        assert_eq!(code == 0, expected == "passed", "{library}, {more}, {interval_ms} ms");
     }
 }
 

@@ -209,7 +209,7 @@ impl Campaign {
     pub fn gap(&self, tally: &Tally, tables: &[Table]) -> Option<String> {
         let own = self.own.as_ref()?.scenario().expect("checked before the campaign began");
         if let Some(gap) = tables.iter().find_map(Table::gap) {
-            return Some(gap.to_owned());
+            return Some(gap);
         }
         Tested::sum(tally.tested.as_ref(), tables).gap(own.variants[0].tolerance.as_ref())
     }

@@ -9,11 +9,12 @@ use std::fmt::Write as _;
 
 use faultline_config::{Scope, canonical_name};
 use faultline_fuzz::generate::service::{Service, Settings};
-use faultline_fuzz::incidents::{Case, Incident, IncidentResult, Row};
+use faultline_fuzz::incidents::{Case, Incident, Row};
 use faultline_fuzz::reparsed;
 use faultline_run_report::{CheckedRun, FixKind, Language};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::CommitStyle::After;
 use faultline_scenario::{Role, Scenario, render, with_overrides};
 use faultline_testkit::spread_sample;
 use itertools::Itertools as _;
@@ -254,7 +255,7 @@ fn the_incidents_still_find_the_generated_weak_setups() {
 #[ignore = "long; `cargo xtask test weak-setups` runs it"]
 fn a_commit_ahead_of_the_work_never_passes_the_crash_of_its_member() {
     const WITHOUT_PAUSES: &str = "racks = 1\nkinds = ['-pause']";
-    const APPLICATIONS: [(&str, &str); 5] = [
+    const APPLICATIONS: [(&str, &str); 6] = [
         (
             "commit=automatic",
             "consumer.client=librdkafka and processing=0ms..20ms and commit=after",
@@ -273,6 +274,7 @@ fn a_commit_ahead_of_the_work_never_passes_the_crash_of_its_member() {
             "consumer.client=sarama and processing=20ms..200ms and commit=automatic and queue=100",
         ),
         ("workers=4", "consumer.client=java and processing=20ms..200ms and commit=after"),
+        ("workers=4", "consumer.client=java and processing=20ms and commit=after"),
     ];
 
     let mut pairs = Vec::new();
@@ -282,23 +284,55 @@ fn a_commit_ahead_of_the_work_never_passes_the_crash_of_its_member() {
         let weakening = weak(set, SKIPPED, tolerate).with(context).needs(Needs::NoStage);
         pairs.extend(weakening.pairs().take(2));
     }
-    assert_eq!(pairs.len(), 20);
+    assert_eq!(pairs.len(), 24);
 
-    // A thin load may have too few records for several workers.
-    let is_found = |pair: [String; 2]| {
-        if incident_that_finds(&pair).is_some() {
+    // No worker overtakes another if the work takes one fixed time, or if the load is too thin.
+    // No run shows a skip then, and the table must say so instead of passing.
+    let is_found = |[safe, weak]: [String; 2]| {
+        let table = table_until(&read(&weak), |row| row.title.name == Incident::ClientCrash);
+        let mut cases = table.rows.iter().flat_map(|row| &row.cases);
+        if cases.any(|case| !case.failed.is_empty() && is_survived(&safe, &case.scenario)) {
             return true;
         }
-        let is_crash = |row: &Row| row.title.name == Incident::ClientCrash;
-        let table = table_until(&read(&pair[1]), is_crash);
-        let crash = table.rows.iter().find(|row| is_crash(row)).unwrap();
-        assert_eq!(crash.result, IncidentResult::NotReached, "{}", pair[1]);
-        assert!(pair[1].contains("workers = 4"), "{}", pair[1]);
+        assert!(table.gap().is_some_and(|gap| gap.starts_with("`skipped` is unchecked")), "{weak}");
+        assert!(weak.contains("workers = 4"), "{weak}");
         false
     };
     let found = in_parallel(pairs, is_found).into_iter().filter(|is_found| *is_found).count();
-    println!("{found} of 20 are found");
-    assert!(found >= 15, "that many were last measured");
+    println!("{found} of 24 are found");
+    assert!(found >= 16, "that many were last measured");
+}
+
+/// A run cannot refute such a commit if the work takes one fixed time, so the fix is judged by its
+/// settings.
+#[test]
+#[ignore = "long; `cargo xtask test weak-setups` runs it"]
+fn the_answer_to_a_skip_never_lets_workers_commit_past_each_other() {
+    let pools = ["commit=before and processing=200ms", "commit=automatic and queue=100"];
+    let mut texts = Vec::new();
+    for set in pools {
+        let context = "consumer.client=java and processing=200ms and commit=after and workers=4";
+        let weakening = weak(set, SKIPPED, ZONE).with(context).needs(Needs::NoStage);
+        texts.extend(weakening.pairs().take(2).map(|[_, weak]| weak));
+    }
+    assert_eq!(texts.len(), 4);
+
+    let has_answer = |failure: &Scenario| {
+        let report = crate::search::fixes::investigated(&render(failure, &[]), 0);
+        let Some(fix) = report.fix else { return false };
+        for client in &read(&fix.scenario).variants[0].workloads {
+            let commits_each = client.membership().is_some_and(|it| it.commit == After);
+            assert!(!(commits_each && client.works_in_parallel()), "{}", fix.scenario);
+        }
+        true
+    };
+    let without_limit = in_parallel(texts, |text| {
+        let mut failure = first_failure(&read(&text)).expect("it skips records");
+        assert!(has_answer(&failure), "{text}");
+        failure.variants[0].expect.clear();
+        has_answer(&failure)
+    });
+    assert!(without_limit.contains(&true));
 }
 
 /// The library cannot play each incident in each of its moments, so it may need a few draws.

@@ -10,8 +10,11 @@ use faultline_scenario::{CommitStyle, Membership, Workload};
 
 use super::focus::Focus;
 
-/// Each round has a later commit, a longer pause, and another moment of the work.
-pub(super) const ROUNDS: u32 = 6;
+/// Each round has a later commit. A pool needs many, because its workers overtake by chance.
+pub(super) const ROUNDS: u32 = 24;
+
+/// The rounds take turns among so many lengths of the pause, and moments of the work.
+const PHASES: u32 = 6;
 
 /// The least time between the commits of two rounds.
 const ROUND: Duration = Duration::from_secs(7);
@@ -56,7 +59,8 @@ pub(super) fn short_work(membership: &Membership) -> Duration {
 
 impl<'a> EarlyCommitter<'a> {
     pub fn of(workload: &'a Workload) -> Option<EarlyCommitter<'a>> {
-        let (config, membership) = (workload.consumer_config()?, workload.membership()?);
+        let config = workload.consumer_config()?;
+        let membership = workload.membership()?;
         if short_work(membership).is_zero() {
             return None;
         }
@@ -71,7 +75,8 @@ impl<'a> EarlyCommitter<'a> {
             Way::ByWorker
         } else if commits_during_work {
             match config.stores() {
-                Stores::Processed => is_pool.then_some(Way::StoredByWorker)?,
+                Stores::Processed if is_pool => Way::StoredByWorker,
+                Stores::Processed => return None,
                 Stores::EarlierPolls if !has_queue => return None,
                 _ if is_in_background => Way::InBackground,
                 _ => Way::InPoll,
@@ -103,7 +108,8 @@ impl<'a> EarlyCommitter<'a> {
 
         // The fetch that was pending has only one record. The others come with the next one.
         let mean = processing + spread / 2;
-        let into_backlog = 2 * trip + mean * (6 + round) / 4;
+        let phase = round % PHASES;
+        let into_backlog = 2 * trip + mean * (6 + phase) / 4;
         if self.way == Way::ByWorker {
             let at = whole_millis(focus.at + ROUND * round);
             return Some(Plan { at, first: pause_max, second: None, until_crash: into_backlog });
@@ -111,14 +117,14 @@ impl<'a> EarlyCommitter<'a> {
 
         let interval = config.auto_commit_interval;
         let first = pause_max.min(interval);
-        let hold = first * (3 + round) / 10;
+        let hold = first * (3 + phase) / 10;
         let work = short_work(self.membership).min(hold / 2);
 
         // The records are released some `lead` before the commit is due. A poll commits only when a
         // record is done, so it needs a further one in the queue.
         let (lead, past_due) = match self.way {
-            Way::InPoll if round == 0 => (work / 2, mean - work / 4),
-            Way::InPoll => (2 * trip, mean + spread * (round % 2) / 2 + work / 4),
+            Way::InPoll if phase == 0 => (work / 2, mean - work / 4),
+            Way::InPoll => (2 * trip, mean + spread * (phase % 2) / 2 + work / 4),
             Way::StoredByWorker => (into_backlog, work / 4),
             _ => (work / 2, work / 4),
         };

@@ -647,6 +647,7 @@ impl<'a> Planner<'a> {
     /// played on slow links, where the waits that they add do not count.
     fn crash_after_early_commit(&self, busy: &Workload) -> Option<Aim> {
         const MEMBERS_MAX: usize = 8;
+        const MOMENTS_MAX: usize = 48;
 
         let group = &busy.membership().expect("it is a member").group;
         let members = self.members_of(group).filter(|it| self.lets_away(it));
@@ -673,6 +674,7 @@ impl<'a> Planner<'a> {
             let ends_at = plan.crashes_at() + self.lengths.servers;
             moments.push(Schedule { pauses_for_timing: true, ..Schedule::new(faults, ends_at) });
         }
+        moments.truncate(MOMENTS_MAX);
 
         // If no commit comes in time, the row says that it has not reached its danger.
         if moments.is_empty() {

@@ -286,9 +286,9 @@ impl Table {
     }
 
     /// Says why the table cannot pass, although it has no confirmed failure.
-    pub fn gap(&self) -> Option<&'static str> {
+    pub fn gap(&self) -> Option<String> {
         if self.rows.iter().any(Row::has_failed) && self.failures().is_empty() {
-            return Some("an incident has failed on the copy, and cannot run at full size");
+            return Some("an incident has failed on the copy, and cannot run at full size".into());
         }
 
         let count = |result| {
@@ -297,10 +297,20 @@ impl Table {
         };
         let first = &self.rows[0];
         if first.title.name == Incident::OwnFaults && first.result == IncidentResult::NotReached {
-            return Some("one of your own faults has not taken effect while the clients worked");
+            return Some(
+                "one of your own faults has not taken effect while the clients worked".into(),
+            );
+        }
+
+        let mut rows = self.runs.iter();
+        if let Some(group) = rows.find_map(|it| row::group_with_missed_commit(it, self.columns())) {
+            return Some(format!(
+                "`skipped` is unchecked, because group {group} can commit a record before its work \
+                 is done, and no crash has met that moment"
+            ));
         }
         if count(IncidentResult::NotReached) > count(IncidentResult::Passed) {
-            return Some("most incidents did not come about");
+            return Some("most incidents did not come about".into());
         }
         None
     }

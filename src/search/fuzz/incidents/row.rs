@@ -393,6 +393,16 @@ fn has_missed_danger_of(run: &IncidentRun, column: &Expectation) -> bool {
     is_of_group && column.metric == Metric::Skipped.name()
 }
 
+/// The first group whose limit on skipped records these runs have left unchecked in that way.
+pub(super) fn group_with_missed_commit<'a>(
+    runs: &'a [IncidentRun],
+    columns: &[Expectation],
+) -> Option<&'a str> {
+    let run = runs.iter().find(|run| columns.iter().any(|it| has_missed_danger_of(run, it)))?;
+    let Some((Danger::CommitAheadOfWork(group), _)) = &run.danger else { return None };
+    Some(group)
+}
+
 /// The fewest brokers that held a record at its acknowledgement. `None` if there was none.
 fn fewest_copies(outcome: &RunOutcome) -> Option<usize> {
     let timeline = &outcome.timeline;
