@@ -331,6 +331,8 @@ impl ExplanationBuilder<'_, '_> {
                 self.note_hold(member, now);
                 Mode::ClientPaused
             }
+            // It is still alive now, and its session expires only because it dies later.
+            None if run.death(member, expiry, expiry).is_some() => return None,
             None => Mode::SessionExpired,
         };
         self.note_setting(owner, key, at);
