@@ -5,6 +5,7 @@ use faultline_trace::outcome::GroupMetrics;
 use faultline_trace::{TraceEvent, TraceKind};
 
 use super::golden::{GoldenTest, told};
+use crate::rules::groups::skipped_record;
 
 /// The metrics if the run ended now.
 fn metrics(golden: &GoldenTest) -> GroupMetrics {
@@ -81,6 +82,17 @@ fn a_dead_letter_is_not_skipped_and_neither_is_a_record_in_the_retry_topic() {
     assert_eq!((skipped(&golden), timeline(&golden).dead_lettered().len()), (2, 1));
     let waiting = ("consumer-1".to_owned(), (TopicPartition::new("orders", 0), 2..=2));
     assert_eq!(golden.state.groups.unfinished(), [waiting]);
+}
+
+#[test]
+fn a_skip_breaks_its_rule_also_beside_a_users_program() {
+    for (processed, expected) in [("a@0 b@1", 0), ("b@1", 1)] {
+        let mut golden =
+            told(&format!("p1 acked ab@0; c1 subscribes; c1 processes {processed}; c1 commits 2"));
+        golden.state.settings.has_programs = true;
+        let broken = skipped_record::check(&golden.state, &golden.history);
+        assert_eq!(broken.len(), expected, "{processed}");
+    }
 }
 
 #[test]
