@@ -88,7 +88,8 @@ fn chinese_view(page: &str) -> Vec<String> {
 
 /// The texts with an English word or a missing message. `names` are those of the user.
 fn english_in(page: &str, names: &BTreeSet<String>) -> BTreeSet<String> {
-    let identifier = Regex::new(r"`[^`]*`|“[a-z]+”|(指标|检查|预期) [a-z]+").unwrap();
+    // A chart has the key of its metric below the title. Only that of `stall` looks like a word.
+    let identifier = Regex::new(r"`[^`]*`|“[a-z]+”|(指标|检查|预期) [a-z]+|^stall, ").unwrap();
     // A setting with a list, such as cleanup.policy=compact,delete, is one token.
     let token = Regex::new(r"[a-z.]+=[a-z]+(,[a-z]+)+|[A-Za-z0-9_.=/(-]+").unwrap();
     let word = Regex::new(r"^[A-Za-z][a-z]+$").unwrap();
@@ -159,7 +160,8 @@ fn the_reports_of_drawn_scenarios_are_chinese() {
     let mut found = BTreeSet::new();
     for seed in sample(4, 1..=200) {
         let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
-        found.extend(english_in_report(&scenario, 1, |_, _| ()));
+        let texts = english_in_report(&scenario, 1, |_, _| ());
+        found.extend(texts.into_iter().map(|text| (seed, text)));
     }
     assert!(found.is_empty(), "{found:#?}");
 }
