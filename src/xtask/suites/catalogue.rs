@@ -156,8 +156,7 @@ const SIMULATOR: &[Suite] = &[
         steps: &["RUSTFLAGS='-C debug-assertions=on' cargo test --profile $PROFILE --quiet \
              --test testbed --test cli --no-fail-fast \
              --target-dir target/assertions -- --include-ignored \
-             --skip experiments:: --skip explore:: --skip planted:: --skip documents:: \
-             --skip weak::campaigns --skip weakenings::"],
+             --skip experiments:: --skip explore:: --skip planted:: --skip documents::"],
     },
     Suite {
         name: "asserted-runs",
