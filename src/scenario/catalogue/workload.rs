@@ -199,7 +199,8 @@ keys! {
     /// others are doing
     "workers" for Members: Integer(1, 10_000), Is("1"), like 4 => |client| client.member()?.workers;
     /// the application polls while its workers are busy, and pauses its partitions when this many
-    /// records wait. With `commit = "after"`, it commits each record when that is done
+    /// records wait. With `commit = "after"`, it commits each record when that is done. It cannot
+    /// have `commit = "checkpoint"`, `output` or `pause-at`
     "queue" for Members: Integer(1, 1_000_000), Means("none"), like 1000
         => |client| client.member()?.queue;
     /// "stop": finishes the records of the last poll and closes; "fail": stops in the middle of
