@@ -418,7 +418,10 @@ fn a_pool_never_gets_commits_of_single_workers_as_its_fix() {
         end = 'crash'
         end-at = '10s'
         back-after = '1s'";
-    assert_has(&printed(&investigated(limited, 0)), &["Closest --set commit=after"]);
+    assert_has(
+        &printed(&investigated(limited, 0)),
+        &["Closest --set commit=after --set workers=1"],
+    );
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use faultline_config::{Scope, canonical_name};
 use faultline_fuzz::generate::service::{Service, Settings};
-use faultline_fuzz::incidents::{Case, Incident, Row};
+use faultline_fuzz::incidents::{Case, Incident, IncidentResult, Row};
 use faultline_fuzz::reparsed;
 use faultline_run_report::{CheckedRun, FixKind, Language};
 use faultline_runner::pool::{cores, in_order};
@@ -301,6 +301,39 @@ fn a_commit_ahead_of_the_work_never_passes_the_crash_of_its_member() {
     let found = in_parallel(pairs, is_found).into_iter().filter(|is_found| *is_found).count();
     println!("{found} of 24 are found");
     assert!(found >= 16, "that many were last measured");
+}
+
+#[test]
+#[ignore = "long; `cargo xtask test weak-setups` runs it"]
+fn a_pool_that_no_limit_is_about_does_not_keep_a_service_from_its_pass() {
+    const POOL: &str = "
+        [[topic]]
+        name = 'clicks'
+        replication-factor = 3
+        [[workload]]
+        kind = 'produce'
+        topic = 'clicks'
+        rate = 5
+        [[workload]]
+        kind = 'consume'
+        topic = 'clicks'
+        group = 'pool'
+        workers = 4
+        commit = 'after'
+        processing = '20ms'";
+
+    let weakening = weak("", SKIPPED, ZONE).needs(Needs::NoStage);
+    let mut texts = Vec::new();
+    for ([safe, _], scope) in weakening.pairs().zip(["'topic=orders' =", "'group=billing' ="]) {
+        texts.push(safe.replace("'*' =", scope) + POOL);
+    }
+
+    in_parallel(texts, |text| {
+        let is_crash = |row: &Row| row.title.name == Incident::ClientCrash;
+        let table = table_until(&read(&text), is_crash);
+        let crash = table.rows.iter().find(|row| is_crash(row)).unwrap();
+        assert_eq!((crash.result, table.gap()), (IncidentResult::Passed, None), "{text}");
+    });
 }
 
 /// A run cannot refute such a commit if the work takes one fixed time, so the fix is judged by its

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use faultline_checker::RunOutcome;
 use faultline_protocol::{Offset, topic_of};
+use faultline_scenario::Expectation;
 use faultline_timeline::Timeline;
 use faultline_timeline::logs::Change;
 use faultline_trace::broker_of;
 use faultline_trace::outcome::FiredFault;
+use faultline_verdict::Metric;
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -25,8 +27,8 @@ pub(super) enum Danger {
     OpenTransaction { client: String, topic: String },
     /// This member has records whose processing or commit is not done.
     UnfinishedWork(String),
-    /// A member of this group has committed a record that it never processes.
-    CommitAheadOfWork(String),
+    /// A member of this group has committed a record of these topics, and never processes it.
+    CommitAheadOfWork { group: String, topics: Vec<String> },
 }
 
 impl Danger {
@@ -56,11 +58,20 @@ impl Danger {
                 })
             }
             Danger::UnfinishedWork(member) => has_unfinished_work(outcome, member, at),
-            Danger::CommitAheadOfWork(group) => {
-                timeline.skipped(|_, _| false).iter().any(|record| *record.group == **group)
+            Danger::CommitAheadOfWork { group, topics } => {
+                let skipped = timeline.skipped(|_, _| false);
+                let mut of_group = skipped.iter().filter(|record| *record.group == **group);
+                of_group.any(|record| topics.iter().any(|it| it == topic_of(&record.partition)))
             }
         }
     }
+}
+
+/// Whether an expectation counts the records of a topic that a group skips.
+pub(super) fn limits_skips(expectation: &Expectation, group: &str, topic: &str) -> bool {
+    expectation.metric == Metric::Skipped.name()
+        && expectation.group.as_ref().is_none_or(|it| it == group)
+        && expectation.topic.as_ref().is_none_or(|it| it == topic)
 }
 
 /// Whether the broker that a fault has stopped at `at` was the only one with its last batch, for as

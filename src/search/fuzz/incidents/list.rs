@@ -9,14 +9,13 @@ use faultline_scenario::{
     ProcessAction, Roll, Target, Timeouts, Variant, When, Workload,
 };
 use faultline_statement::words::Language;
-use faultline_verdict::Metric;
 use faultline_world::sim::{Direction, DiskScope, Survivors};
 use itertools::Itertools as _;
 use kafka_protocol::messages::ApiKey;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::danger::Danger;
+use super::danger::{Danger, limits_skips};
 use super::early_commit::{EarlyCommitter, ROUNDS, short_work};
 use super::focus::{Focus, Start};
 use crate::conditions::{Conditions, Setup};
@@ -681,9 +680,16 @@ impl<'a> Planner<'a> {
             moments.push(Schedule::new(vec![restart(busy, focus.start())], focus.at + MOMENT));
         }
 
-        // Without a limit on skipped records, no cell depends on that moment.
-        let limits_skips = self.variant.expect.iter().any(|it| it.metric == Metric::Skipped.name());
-        let danger = limits_skips.then(|| Danger::CommitAheadOfWork(group.clone()));
+        // Without a limit on the records that they skip, no cell depends on that moment.
+        let limits = &self.variant.expect;
+        let read = members.iter().flat_map(|member| member.workload.topics());
+        let limited = read.filter(|topic| limits.iter().any(|it| limits_skips(it, group, topic)));
+        let topics = limited.sorted().dedup().cloned().collect_vec();
+        let danger = if topics.is_empty() {
+            None
+        } else {
+            Some(Danger::CommitAheadOfWork { group: group.clone(), topics })
+        };
         Some(Aim { moments, danger })
     }
 

@@ -302,11 +302,11 @@ impl Table {
             );
         }
 
-        let mut rows = self.runs.iter();
-        if let Some(group) = rows.find_map(|it| row::group_with_missed_commit(it, self.columns())) {
+        if let Some(group) = self.runs.iter().find_map(|runs| row::group_with_missed_commit(runs)) {
             return Some(format!(
                 "`skipped` is unchecked, because group {group} can commit a record before its work \
-                 is done, and no crash has met that moment"
+                 is done, and no crash has met that moment. `faultline help searches.md` says \
+                 what that takes, such as a range for `processing`"
             ));
         }
         if count(IncidentResult::NotReached) > count(IncidentResult::Passed) {

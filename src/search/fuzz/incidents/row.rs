@@ -11,7 +11,7 @@ use faultline_verdict::{Check, CheckedRun, ExpectationReport, Language, Metric, 
 use serde::{Deserialize, Serialize};
 
 use super::Title;
-use super::danger::Danger;
+use super::danger::{Danger, limits_skips};
 use super::run::IncidentRun;
 use crate::conditions::{Changes, Conditions, NotApplicable, allows_no_harm, with_only_harm};
 use crate::known;
@@ -388,19 +388,18 @@ fn cells_of(run: &IncidentRun, columns: &[Expectation]) -> Vec<Cell> {
 /// Whether a run was to show that a group skips records, and has missed its moment. That column
 /// then gets no ✓, also if another group fails the row.
 fn has_missed_danger_of(run: &IncidentRun, column: &Expectation) -> bool {
-    let Some((Danger::CommitAheadOfWork(group), false)) = &run.danger else { return false };
-    let is_of_group = column.group.as_ref().is_none_or(|it| it == group);
-    is_of_group && column.metric == Metric::Skipped.name()
+    let Some((Danger::CommitAheadOfWork { group, topics }, false)) = &run.danger else {
+        return false;
+    };
+    topics.iter().any(|topic| limits_skips(column, group, topic))
 }
 
 /// The first group whose limit on skipped records these runs have left unchecked in that way.
-pub(super) fn group_with_missed_commit<'a>(
-    runs: &'a [IncidentRun],
-    columns: &[Expectation],
-) -> Option<&'a str> {
-    let run = runs.iter().find(|run| columns.iter().any(|it| has_missed_danger_of(run, it)))?;
-    let Some((Danger::CommitAheadOfWork(group), _)) = &run.danger else { return None };
-    Some(group)
+pub(super) fn group_with_missed_commit(runs: &[IncidentRun]) -> Option<&str> {
+    runs.iter().find_map(|run| match &run.danger {
+        Some((Danger::CommitAheadOfWork { group, .. }, false)) => Some(group.as_str()),
+        _ => None,
+    })
 }
 
 /// The fewest brokers that held a record at its acknowledgement. `None` if there was none.
