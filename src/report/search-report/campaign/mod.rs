@@ -620,7 +620,10 @@ impl Report {
             None => of_incidents.into_iter().chain(of_seeds).join(" "),
         };
 
-        let mut text = look.bold(&headline) + "\n";
+        let mut lines = String::new();
+        wrap(&mut lines, &headline, "", look);
+
+        let mut text = look.bold(lines.trim_end()) + "\n";
         for failure in failures {
             text.push('\n');
             failure.write_briefly(&mut text, &self.fixes, look);
