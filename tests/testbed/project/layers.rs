@@ -87,6 +87,19 @@ fn every_dependency_leads_downward() {
     assert_eq!(upward(&levels), ["src/kafka/log uses src/kafka/protocol"], "the check can fail");
 }
 
+#[test]
+fn a_published_crate_uses_only_published_ones() {
+    let is_published = |folder: &str| {
+        let manifest = fs::read_to_string(Path::new(folder).join("Cargo.toml"));
+        folder == "src/library" || !manifest.unwrap().contains("\npublish = false")
+    };
+    for folder in levels().keys().filter(|folder| is_published(folder)) {
+        for used in dependencies(folder) {
+            assert!(is_published(&used), "{folder} uses {used}");
+        }
+    }
+}
+
 /// The folders of `src` whose crates are not together in the table. If there is none, then folders
 /// depend on each other in one direction, as the crates do.
 fn split_folders(levels: &BTreeMap<String, usize>) -> Vec<&str> {
