@@ -4,7 +4,7 @@ import { fadeEdge, fitCells } from './board.js';
 import { drawLifeLines } from './diagrams.js';
 import { listenToInput } from './input.js';
 import { drawWires } from './map.js';
-import { controls, go, openAt, pause, replaceRuns, revealText, runTo } from './navigation.js';
+import { controls, go, openAt, pause, replaceRuns, revealText, runTo, selectVariant } from './navigation.js';
 import { moveCursor } from './overview.js';
 import { drawRun } from './render.js';
 import { frameAt } from './run.js';
@@ -14,6 +14,7 @@ root.go = at => go(frameAt(view.run, at));
 root.load = replaceRuns;
 root.playTo = at => runTo(frameAt(view.run, at));
 root.pause = pause;
+root.select = selectVariant;
 
 listenToInput();
 $('.overview').ontoggle = moveCursor;

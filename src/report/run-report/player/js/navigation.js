@@ -146,6 +146,13 @@ export function selectTab(tab) {
   writeAddress();
 }
 
+/** Returns whether the player has a run with this label. @param {string} label */
+export function selectVariant(label) {
+  const tab = view.runs.findIndex(run => run.label === label);
+  if (tab >= 0 && tab !== view.tab) selectTab(tab);
+  return tab >= 0;
+}
+
 /** @param {number | null} value */
 export function selectRecord(value) {
   if (value == null && view.record != null) slider.focus({ preventScroll: true });

@@ -19,6 +19,8 @@ import { language, languages, localized, recordName, seconds, setLanguage, t } f
 /** @import { Controls } from './view.js' */
 
 const englishTitle = document.title;
+/** @type {string | undefined} */
+let drawnLabel;
 
 /** Draws everything, after the run or the language changed. @param {Controls} controls */
 export function drawRun(controls) {
@@ -31,6 +33,10 @@ export function drawRun(controls) {
   drawOverview(controls);
   drawGlossary();
   drawFrame(controls);
+
+  if (drawnLabel === view.run.label) return;
+  drawnLabel = view.run.label;
+  root.dispatchEvent(new Event('variant', { bubbles: true }));
 }
 
 /** @param {boolean} isPlaying */
@@ -136,7 +142,8 @@ function drawTabs(controls) {
     button.onclick = () => controls.selectTab(i);
     return button;
   });
-  $('.tabs').hidden = data.lesson != null && buttons.length < 2;
+  const isChosenByPage = root.closest('[data-chooses-variant]') != null;
+  $('.tabs').hidden = isChosenByPage || (data.lesson != null && buttons.length < 2);
   $('.tabs').setAttribute('aria-label', t('tabs'));
   $('.tabs').replaceChildren(...buttons);
   $('.stage').setAttribute('aria-label', nameOf(view.run));
