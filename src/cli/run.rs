@@ -14,7 +14,7 @@ use faultline_experiment::{
 };
 use faultline_run_report::files::{self, Kept};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::{self, Origin, Packing};
+use faultline_run_report::page::{self, Origin};
 use faultline_run_report::{
     Answer, CheckedRun, Detail, Report, Row, Text, Verdict, count, human, human_after, interest,
     junit, junit_of_interrupted, run_name,
@@ -61,7 +61,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         _ => None,
     };
     let writer = Writer::new(&args, &scenarios, &tasks, text, jobs.into());
-    writer.prepare_folders()?;
+    writer.check_folders()?;
 
     let saved = scenarios.iter().zip(&texts);
     let saved =
@@ -357,13 +357,13 @@ impl<'a> Writer<'a> {
         if self.args.verbose { Detail::Everything } else { Detail::Brief }
     }
 
-    /// Fails if a report could not be written, and otherwise writes what several reports share.
-    fn prepare_folders(&self) -> anyhow::Result<()> {
+    /// Fails if a report could not be written.
+    fn check_folders(&self) -> anyhow::Result<()> {
         for scenario in 0..self.scenarios.len() {
             files::check(&self.folder(scenario), self.args.keep())?;
         }
         if self.scenarios.len() > 1 {
-            files::begin_combined(&base(self.args.out.as_deref()))?;
+            files::check_combined(&base(self.args.out.as_deref()))?;
         }
         Ok(())
     }
@@ -655,8 +655,7 @@ impl<'a> Writer<'a> {
 
         let folder = self.folder(scenario);
         let neighbours = if self.scenarios.len() == 1 { files::UNLISTED } else { files::LISTED };
-        let packing = Packing::of(self.scenarios.len());
-        if let Err(error) = files::write(&folder, &mut reports, kept, neighbours, packing) {
+        if let Err(error) = files::write(&folder, &mut reports, kept, neighbours) {
             lock(&self.failed).get_or_insert(error.into());
         }
 
@@ -704,7 +703,7 @@ impl<'a> Writer<'a> {
         }
 
         let origin = origin(self.args, self.scenarios);
-        let json = Packing::of(self.scenarios.len()).combined_json(&Report::of(&located))?;
+        let json = Report::of(&located).to_json();
         files::write_combined(&base, &json, &rows, origin)?;
         Ok((reports, Some(base.path_of("index.html"))))
     }

@@ -106,10 +106,7 @@ fn the_committed_pages_are_those_of_today() {
     names.extend(example.map(|name| format!("example/{name}")));
     let mut bytes = 0;
     for name in names {
-        let (content, path) = (
-            fs::read(fresh.join(&name)).ok().map(|it| crate::committed::form_of(&name, it)),
-            saved.join(&name),
-        );
+        let (content, path) = (fs::read(fresh.join(&name)).ok(), saved.join(&name));
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             let folder = faultline_run_report::folder::OutputFolder::new(&saved);
             match &content {

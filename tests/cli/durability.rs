@@ -66,7 +66,6 @@ fn the_files_follow_from_the_results() {
     };
     for name in files(fresh.path()).iter().filter(is_committed).map(|it| it.to_str().unwrap()) {
         let text = fs::read(fresh.path().join(name)).expect("it was written");
-        let text = crate::committed::form_of(&format!("durability/{name}"), text);
         // A new template or version needs no new search.
         if std::env::var_os("FAULTLINE_BLESS").is_some() {
             OutputFolder::current().write(path(name), &text).expect("the report can be written");

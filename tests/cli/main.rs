@@ -3,7 +3,6 @@
 
 mod answers;
 mod clients;
-mod committed;
 mod course;
 mod determinism;
 mod documents;

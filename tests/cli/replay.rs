@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use faultline_run_report::stored;
 use faultline_scenario::{SavedScenario, find_files, load};
 use serde_json::Value;
 
@@ -47,6 +48,58 @@ fn a_report_replays_after_its_file_was_edited_or_deleted_and_after_it_was_moved(
     fs::remove_file(&file).unwrap();
     assert_eq!(confirmed(here, "out"), 6);
     assert_eq!(confirmed_elsewhere(here), 6);
+}
+
+#[test]
+fn a_page_replays_alone_and_ignores_the_report_of_another_run_beside_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::write(here.join("a.toml"), format!("{LOSING}# <!-- <script> </script>\n")).unwrap();
+    let options = "--set linger.ms=50 --seed 7 --seeds 2 --keep trace --no-experiments";
+    faultline(here, &format!("run a.toml {options} --out out"));
+
+    let ticket = tempfile::tempdir().unwrap();
+    fs::copy(here.join("out/report.html"), ticket.path().join("attached.html")).unwrap();
+    assert_eq!(confirmed(ticket.path(), "attached.html"), 6);
+
+    faultline(here, "run a.toml --variant acks=1 --no-experiments --out other");
+    fs::copy(here.join("other/report.json"), ticket.path().join("report.json")).unwrap();
+    assert_eq!(confirmed(ticket.path(), "attached.html"), 6);
+}
+
+#[test]
+fn a_page_stores_a_part_of_its_json_without_the_build_or_the_wall_time() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::write(here.join("a.toml"), LOSING).unwrap();
+    faultline(here, "run a.toml --variant acks=1 --no-experiments --out out");
+    let page = fs::read_to_string(here.join("out/report.html")).unwrap();
+    let stored: Value = serde_json::from_str(stored::json_in(&page).unwrap()).unwrap();
+    let report: Value =
+        serde_json::from_slice(&fs::read(here.join("out/report.json")).unwrap()).unwrap();
+
+    for key in ["schema", "version", "scenarios"] {
+        assert_eq!(stored.get(key), Some(&report[key]), "{key}");
+    }
+    for key in ["variant", "seed", "digest", "event_digests", "verdict", "answer"] {
+        assert_eq!(stored["runs"][0].get(key), Some(&report["runs"][0][key]), "{key}");
+    }
+    assert!(!page.contains(report["build"].as_str().unwrap()) && !page.contains("wall_ms"));
+}
+
+#[test]
+fn a_page_that_stores_no_runs_needs_its_json() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    fs::write(here.join("a.toml"), LOSING).unwrap();
+    faultline(here, "run a.toml --variant acks=1 --no-experiments --out out");
+    fs::write(here.join("out/report.html"), "<!doctype html><h1>An older page</h1>").unwrap();
+    assert_eq!(confirmed(here, "out/report.html"), 1);
+
+    fs::remove_file(here.join("out/report.json")).unwrap();
+    let (code, text) = faultline(here, "replay out/report.html");
+    assert_eq!(code, 2);
+    assert!(text.contains("needs the report.json of its folder beside it"), "{text}");
 }
 
 #[test]

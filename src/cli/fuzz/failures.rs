@@ -13,7 +13,7 @@ use faultline_fuzz::incidents::Table;
 use faultline_run_report::CheckedRun;
 use faultline_run_report::files::{self, Keep, Kept};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::{Neighbours, Packing};
+use faultline_run_report::page::Neighbours;
 use faultline_runner::pool::{cores, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{SavedScenario, Scenario, render};
@@ -320,6 +320,6 @@ fn write_report(
         reports.push(report);
     }
 
-    files::write(&folder, &mut reports, kept, neighbours, Packing::Standalone)?;
+    files::write(&folder, &mut reports, kept, neighbours)?;
     Ok(reports)
 }

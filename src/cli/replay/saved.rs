@@ -1,11 +1,11 @@
-//! Chooses the runs to repeat, from a `report.json` or from a scenario.
+//! Chooses the runs to repeat, from a report or from a scenario.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use faultline_run_report::{SCHEMA, Verdict, Version};
+use faultline_run_report::{SCHEMA, Verdict, Version, stored};
 use faultline_scenario::{SavedScenario, Scenario, Shipped, Source, render};
 use indexmap::IndexMap;
 use itertools::Itertools as _;
@@ -70,12 +70,23 @@ pub(crate) struct SavedRun {
 }
 
 impl SavedReport {
-    /// Reads a report.json, or the one in a directory.
+    /// Reads a report.json, a page, or the report.json in a directory.
     fn read(path: &Path) -> anyhow::Result<SavedReport> {
         let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
         let place = || file.display().to_string();
         let text = fs::read_to_string(&file).with_context(place)?;
-        let mut saved: SavedReport = serde_json::from_str(&text)
+
+        let json = if is_page(&file) { stored::json_in(&text) } else { Some(text.as_str()) };
+        let Some(json) = json else {
+            // An index or an older page stores no runs.
+            let data = file.with_file_name("report.json");
+            if !data.exists() {
+                bail!("{} needs the report.json of its folder beside it", place());
+            }
+            return SavedReport::read(&data);
+        };
+
+        let mut saved: SavedReport = serde_json::from_str(json)
             .with_context(|| format!("{} is not a report of `faultline run`", place()))?;
         if saved.schema != SCHEMA {
             bail!(
@@ -98,6 +109,10 @@ impl SavedReport {
     }
 }
 
+fn is_page(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "html" || extension == "htm")
+}
+
 /// The trace that a report names, if it is a file as `--keep trace` leaves it in or below the
 /// report's folder. A stranger's report could name any file, and a difference would then print a
 /// line of it.
@@ -115,23 +130,15 @@ fn trace_beside(report: &Path, relative: &Path) -> Option<PathBuf> {
             return None;
         }
     }
-    Some(path)
+    // A report may have been sent on without its trace.
+    path.exists().then_some(path)
 }
 
 impl Selection {
     pub fn of(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result<Selection> {
         let is_json = path.extension().is_some_and(|extension| extension == "json");
-        if is_json || path.join("report.json").exists() {
+        if is_json || is_page(path) || path.join("report.json").exists() {
             return Selection::of_report(path, choice);
-        }
-
-        // `faultline run` prints the path of the page, whose data lies beside it.
-        if path.extension().is_some_and(|extension| extension == "html") {
-            let data = path.with_file_name("report.json");
-            if !data.exists() {
-                bail!("{} needs the report.json of its folder beside it", path.display());
-            }
-            return Selection::of_report(&data, choice);
         }
 
         let source = shipped.find(path)?;

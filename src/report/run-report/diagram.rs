@@ -36,13 +36,6 @@ impl Diagram<'_> {
         both.replace(" xmlns=\"http://www.w3.org/2000/svg\"", "")
     }
 
-    /// An element that loads the [`Diagram::svg`] from a file.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn linked_html(&self, file: &str, language: Language) -> String {
-        let title = minijinja::HtmlEscape(&self.title(language)).to_string();
-        format!("<img src=\"{file}\" alt=\"{title}\">")
-    }
-
     /// The diagram as the source of a Mermaid `sequenceDiagram`.
     pub fn mermaid(&self, language: Language) -> String {
         self.sequence.mermaid(&self.title(language), language)

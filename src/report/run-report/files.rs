@@ -16,9 +16,9 @@ use crate::chart::{self, IncidentChart, Layout, Marker, Picture};
 use crate::diagram::{Diagram, capture, diagram};
 use crate::folder::OutputFolder;
 use crate::headline::variant_name;
-use crate::page::{self, Neighbours, Origin, Packing};
+use crate::page::{Neighbours, Origin};
 use crate::phrases::{ruling_text, spaced};
-use crate::player::{self, Tab, in_all_languages};
+use crate::player::{Tab, in_all_languages};
 use crate::shown::Shown;
 use crate::{Answer, CheckedRun, Confirmation, Language, Metric, Report, Sample};
 
@@ -130,7 +130,6 @@ pub fn write(
     runs: &mut [CheckedRun],
     kept: Vec<(usize, Kept)>,
     neighbours: Neighbours,
-    packing: Packing,
 ) -> io::Result<()> {
     for (run, of_run) in &kept {
         let report = &mut runs[*run];
@@ -142,7 +141,7 @@ pub fn write(
         report.recording.trace =
             save_lines(folder, &format!("trace{suffix}"), of_run.trace.as_deref())?;
     }
-    folder.write("report.json", packing.json(&Report::of(runs))?)?;
+    folder.write("report.json", Report::of(runs).to_json())?;
 
     // The files of an earlier run would mislead.
     for name in optional_files() {
@@ -167,9 +166,8 @@ pub fn write(
         save_confirmation(folder, &answering.scenario, both)?;
     }
 
-    let mut pictures =
-        Pictures { views: views(folder, runs, &detailed, packing)?, ..Pictures::default() };
-    if runs.len() > 1 && packing == Packing::Standalone {
+    let mut pictures = Pictures { views: views(folder, runs, &detailed)?, ..Pictures::default() };
+    if runs.len() > 1 {
         compare(runs, Language::English).save(folder, "variants")?;
         pictures.variants = in_all_languages(|language| compare(runs, language).html(language));
     }
@@ -180,19 +178,12 @@ pub fn write(
         folder.write(english, diagram.svg(Language::English))?;
         folder.write(mermaid, diagram.mermaid(Language::English))?;
         folder.write(chinese, diagram.svg(Language::Chinese))?;
-        pictures.diagram = in_all_languages(|language| match (packing, language) {
-            (Packing::Standalone, _) => diagram.html(language),
-            (Packing::Compact, Language::English) => diagram.linked_html(english, language),
-            (Packing::Compact, Language::Chinese) => diagram.linked_html(chinese, language),
-        });
+        pictures.diagram = in_all_languages(|language| diagram.html(language));
     }
     pictures.lacks_frames = diagram.is_err();
 
-    let mut tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
-    if packing == Packing::Compact {
-        tabs.retain(|tab| tab.label == leading.label);
-    }
-    let page = html(&detailed, &tabs, runs, &pictures, neighbours, packing);
+    let tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
+    let page = html(&detailed, &tabs, runs, &pictures, neighbours);
     folder.write("report.html", page.map_err(io::Error::other)?)?;
     Ok(())
 }
@@ -234,12 +225,11 @@ fn diagram_of<'a>(
 }
 
 /// Charts the incident in each variant, and with the best change. The chart of the run that the
-/// page follows is also saved, and a compact page has no other.
+/// page follows is also saved.
 fn views(
     folder: &OutputFolder,
     all: &[CheckedRun],
     detailed: &[&CheckedRun],
-    packing: Packing,
 ) -> io::Result<Vec<View>> {
     let leading = told(detailed);
     let asked = match leading.question {
@@ -257,20 +247,12 @@ fn views(
         let markers = if is_leading { &markers[..] } else { &[] };
         let incident = IncidentChart { run, series, asked, markers };
 
-        let file = |language| incident.draw(Layout::File, language);
         if is_leading {
-            file(Language::English).save(folder, "incident")?;
+            incident.draw(Layout::File, Language::English).save(folder, "incident")?;
         }
-        let charts = match packing {
-            Packing::Standalone => in_all_languages(|language| {
-                chart::for_both_screens(|layout| incident.draw(layout, language))
-            }),
-            Packing::Compact if is_leading => {
-                let english = file(Language::English).linked_html("incident", Language::English);
-                in_all_languages(|_| english.clone())
-            }
-            Packing::Compact => return Ok(()),
-        };
+        let charts = in_all_languages(|language| {
+            chart::for_both_screens(|layout| incident.draw(layout, language))
+        });
 
         let cluster = in_all_languages(|language| chart::describe_cluster(run, series, language));
         views.push(View { name: in_all_languages(name), is_leading, cluster, charts });
@@ -315,13 +297,9 @@ fn compare(runs: &[CheckedRun], language: Language) -> Picture {
     chart::of_runs(&name, runs[0].assumed.get(language), &samples, language)
 }
 
-/// Writes the player and the style that the [compact](Packing::Compact) reports below `folder`
-/// load. It first checks that [`write_combined`] can follow.
-pub fn begin_combined(folder: &OutputFolder) -> io::Result<()> {
-    folder.check(["report.json", "index.html", "index.svg", page::SHARED_STYLE_FILE])?;
-    folder.write(player::SHARED_FILE, player::shared_script())?;
-    folder.write(page::SHARED_STYLE_FILE, page::shared_style())?;
-    Ok(())
+/// Fails if [`write_combined`] could not write its files.
+pub fn check_combined(folder: &OutputFolder) -> io::Result<()> {
+    folder.check(["report.json", "index.html", "index.svg"])
 }
 
 /// Writes `report.json`, `index.html` and the chart of several scenarios. `folder` is the parent

@@ -23,7 +23,7 @@ use crate::columns::other_metrics;
 use crate::harm_line::{headline_in, page_title};
 use crate::headline::is_harmless;
 use crate::mirror::legend;
-use crate::page::{self, Neighbours, Origin, Packing};
+use crate::page::{self, Neighbours, Origin};
 use crate::parts::Parts;
 use crate::phrases::{command_of, diagram_command, ruling_text, spaced};
 use crate::player::{
@@ -121,7 +121,6 @@ pub fn html(
     all: &[CheckedRun],
     pictures: &Pictures,
     neighbours: Neighbours,
-    packing: Packing,
 ) -> Result<String, minijinja::Error> {
     let first = runs[0];
     // A report leads with what needs attention.
@@ -134,19 +133,12 @@ pub fn html(
     let pages: Vec<RunPage<'_>> = runs.iter().map(|run| page(run)).collect();
 
     let opens = tabs.iter().position(|tab| tab.label == told(runs).label).unwrap_or(0);
-    let render_player = match packing {
-        Packing::Standalone => player::html,
-        Packing::Compact => player::html_with_shared_script,
-    };
-    let player = if tabs.is_empty() { None } else { Some(render_player(tabs, opens)) };
-    let shared_style =
-        if packing == Packing::Compact { Some(page::SHARED_STYLE_FILE) } else { None };
+    let player = if tabs.is_empty() { None } else { Some(player::html(tabs, opens)) };
 
     let values = context! {
         scenario => first.scenario.as_str(),
         title => title(all),
         is_bilingual => true,
-        shared_style,
         heading => Value::from(
             Serde(in_all_languages(|language| page_title(leading, all, language)))),
         answers => Value::from(Serde(in_all_languages(|language| Answer::of(all, language)))),
@@ -163,6 +155,7 @@ pub fn html(
         legend => Value::from(Serde(in_all_languages(|language| legend(first, language)))),
         outcomes => Value::from(Serde(outcomes)),
         player,
+        stored => crate::stored::element(all, runs),
         runs => Value::from(Serde(pages)),
     };
     page::render(include_str!("templates/report.html"), &origin(all, neighbours), values)

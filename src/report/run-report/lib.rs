@@ -50,6 +50,8 @@ pub mod script;
 mod seeds;
 mod share;
 mod shown;
+#[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]
+pub mod stored;
 mod table;
 mod tried;
 

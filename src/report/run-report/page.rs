@@ -45,72 +45,19 @@ impl Neighbours {
     }
 }
 
-/// Whether the reports of some scenarios repeat what they have in common.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Packing {
-    /// Each page contains its player and its charts, so that it can be sent on alone.
-    Standalone,
-    /// The pages share one player and one style sheet, and link to their pictures. These show only
-    /// the run that the answer is about. JSON has no indentation.
-    Compact,
-}
-
-impl Packing {
-    /// Chooses by the number of scenarios. A standalone report takes about 230 kB, and a compact
-    /// one 90 kB.
-    pub fn of(scenarios: usize) -> Packing {
-        const STANDALONE_MAX: usize = 20;
-        if scenarios <= STANDALONE_MAX { Packing::Standalone } else { Packing::Compact }
-    }
-
-    /// Formats a `report.json`.
-    pub fn json(self, report: &impl Serialize) -> serde_json::Result<String> {
-        let text = match self {
-            Packing::Standalone => serde_json::to_string_pretty(report)?,
-            Packing::Compact => serde_json::to_string(report)?,
-        };
-        Ok(text + "\n")
-    }
-
-    /// Formats the `report.json` of several scenarios. A compact one has only the results of each
-    /// run and what `replay` needs, because the report of its scenario has the rest.
-    pub fn combined_json(self, report: &impl Serialize) -> serde_json::Result<String> {
-        const KEPT: [&str; 11] = [
-            "scenario",
-            "file",
-            "set",
-            "variant",
-            "seed",
-            "digest",
-            "event_digests",
-            "trace",
-            "history",
-            "verdict",
-            "metrics",
-        ];
-        if self == Packing::Standalone {
-            return self.json(report);
-        }
-
-        let mut report = serde_json::to_value(report)?;
-        for run in report["runs"].as_array_mut().into_iter().flatten() {
-            if let Some(fields) = run.as_object_mut() {
-                fields.retain(|name, _| KEPT.contains(&name.as_str()));
-            }
-        }
-        self.json(&report)
-    }
-}
-
 const STYLE: &str =
     concat!(include_str!("templates/palette.css"), include_str!("templates/page.css"));
 
-/// The file above the folders of [compact](Packing::Compact) reports that has their style.
-pub(crate) const SHARED_STYLE_FILE: &str = "report.css";
+/// Renders data as an element that a script can read.
+pub(crate) fn embedded(id: &str, data: &impl Serialize) -> String {
+    let json = serde_json::to_string(data).expect("the data have string keys and finite numbers");
+    // In a script element, `</script>` ends the data, and `<!--` can hide that end.
+    format!("{}{}</script>\n", data_tag(id), json.replace('<', "\\u003c"))
+}
 
-#[cfg(not(target_family = "wasm"))]
-pub(crate) fn shared_style() -> String {
-    [STYLE, include_str!("templates/cards.css"), include_str!("templates/report.css")].concat()
+/// The tag with which [`embedded`] data begin.
+pub(crate) fn data_tag(id: &str) -> String {
+    format!("<script type=\"application/json\" id=\"{id}\">")
 }
 
 /// Describes `count` seeds from `first` on.

@@ -640,7 +640,6 @@ fn a_report_directory_holds_page_history_and_trace() {
         &mut reports,
         kept,
         files::LISTED,
-        crate::page::Packing::Standalone,
     )
     .expect("the directory is writable");
     let mut names: Vec<String> = std::fs::read_dir(directory.path())

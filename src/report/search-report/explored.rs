@@ -6,7 +6,7 @@ use std::path::Path;
 use faultline_explore::{Explored, Witness};
 use faultline_run_report::files::{self, Keep, Kept};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::{Packing, run_command};
+use faultline_run_report::page::run_command;
 use faultline_run_report::{Look, wrap};
 use faultline_scenario::SavedScenario;
 use itertools::Itertools as _;
@@ -36,5 +36,5 @@ pub fn write_witness(witness: &Witness, folder: &OutputFolder) -> io::Result<()>
     report.saved = Some(SavedScenario::of(&witness.parsed()?, &witness.scenario).into());
     let kept = vec![(0, Kept::of(&report, &outcome, Keep::default())?)];
     let of_page = folder.subfolder(Path::new(&witness.file).with_extension(""));
-    files::write(&of_page, &mut [report], kept, files::UNLISTED, Packing::Standalone)
+    files::write(&of_page, &mut [report], kept, files::UNLISTED)
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 use faultline_checker::RunOutcome;
 use faultline_run_report::files::{self, Keep, Kept};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::Packing;
 use faultline_run_report::{CheckedRun, Divergence, ModelRange, OnModel, Text};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{SavedScenario, Scenario};
@@ -229,7 +228,7 @@ fn save(report: &mut CheckedRun, played: &Played, folder: &OutputFolder) -> io::
     let folder = folder_of_run(folder, report.seed);
     let kept = Kept::of(report, &played.outcome, KEEP)?;
     let reports = std::slice::from_mut(report);
-    files::write(&folder, reports, vec![(0, kept)], files::UNLISTED, Packing::Standalone)?;
+    files::write(&folder, reports, vec![(0, kept)], files::UNLISTED)?;
     played.write_logs(&folder)
 }
 

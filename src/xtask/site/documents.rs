@@ -12,7 +12,6 @@ use super::{File, Site};
 use crate::root;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
-const PLAYER: &str = "reports/lessons/player.js";
 const FINDINGS: &str = "docs/findings/README.md";
 
 impl Site<'_> {
@@ -43,8 +42,6 @@ impl Site<'_> {
         let sections = &contents[contents.find("\n# ").unwrap_or_default()..];
         let start = self.start(&sections.replace("\n# ", "\n### "))?;
         let mut files = BTreeMap::from([("SUMMARY.md".to_owned(), summary.into_bytes()), start]);
-        // The committed reports that documents link to load this script.
-        files.insert(PLAYER.to_owned(), read(PLAYER)?.into_bytes());
 
         for page in pages.keys() {
             let text = map_links(&read(page)?, |text, target| {

@@ -95,6 +95,15 @@ pub const SHORT: &[Suite] = &[
         steps: &["cargo test --profile $PROFILE --quiet --test site"],
     },
     Suite {
+        name: "committed-pages",
+        about: "every page in `reports` works in a real browser",
+        needs: &["chromium"],
+        steps: &[
+            INSTALL_PLAYWRIGHT,
+            "target/pages-venv/bin/pytest --quiet tests/suites/pages/test_committed.py",
+        ],
+    },
+    Suite {
         name: "wasm-check",
         about: "the simulator compiles for a browser",
         // The compression libraries are written in C.

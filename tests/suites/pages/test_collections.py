@@ -59,23 +59,17 @@ def test_a_report_leads_back_to_its_index(page, loss_report):
 
 
 @pytest.mark.missing_files
-def test_the_pages_of_a_large_collection_share_one_player(page, player, loss_report, tmp_path):
-    visit(page, loss_report)
-    stage = page.locator(".stage")
-    text = stage.inner_text()
-    height = stage.evaluate("stage => stage.offsetHeight")
+def test_a_page_of_a_large_collection_works_alone(page, player, tmp_path):
+    options = ["--no-experiments", "--out"]
+    faultline("run", "leader-power-loss", *options, "single", cwd=tmp_path)
+    faultline("run", "acks", "lessons", *options, "all", cwd=tmp_path)
 
-    faultline("run", "acks", "lessons", "--out", tmp_path, cwd=tmp_path)
-    report = tmp_path / "leader-power-loss/report.html"
-    visit(page, report.as_uri())
-    expect(stage).to_have_js_property("innerText", text)
-    expect(stage).to_have_js_property("offsetHeight", height)
-    page.wait_for_function("""() => {
-        const pictures = [...document.querySelectorAll('#incident img, .sequence img')];
-        return pictures.length == 4 && pictures.every(picture => picture.naturalWidth > 0);
-    }""")
+    texts = []
+    for folder in ["single", "all/leader-power-loss"]:
+        alone = (tmp_path / folder / "report.html").replace(tmp_path / "alone.html")
+        visit(page, alone.as_uri())
+        expect(page.locator("#incident svg:visible")).to_have_count(1)
+        expect(player.cells().first).to_be_attached()
+        texts.append(page.locator("main").inner_text())
 
-    (tmp_path / "player.js").unlink()
-    alone = report.rename(report.with_name("alone.html"))
-    visit(page, alone.as_uri())
-    expect(player.root).to_contain_text("belongs to a collection", use_inner_text=True)
+    assert texts[0] == texts[1]

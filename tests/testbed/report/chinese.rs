@@ -10,7 +10,6 @@ use faultline_experiment::{Budget, investigate};
 use faultline_fuzz::{Profile, campaign};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_run_report::files::{self, Keep, Kept};
-use faultline_run_report::page::Packing;
 use faultline_run_report::{CheckedRun, Column, Language};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, parse, render};
@@ -138,7 +137,7 @@ fn english_in_report(
 
     let folder = tempfile::tempdir().unwrap();
     let out = faultline_run_report::folder::OutputFolder::new(folder.path());
-    files::write(&out, &mut runs, kept, files::LISTED, Packing::Standalone).unwrap();
+    files::write(&out, &mut runs, kept, files::LISTED).unwrap();
     let page = fs::read_to_string(folder.path().join("report.html")).unwrap();
     assert!(chinese_view(&page).iter().any(|text| text == "版本"), "the footer is read too");
     english_in(&page, &names_in(scenario))

@@ -73,26 +73,6 @@ impl Picture {
 
     /// The chart as an element of a page. `page.css` shows the caption only on a narrow screen.
     pub fn html(&self, language: Language) -> String {
-        self.metric(&self.inline(), language)
-    }
-
-    /// The bare SVG element, for a page.
-    pub(super) fn inline(&self) -> String {
-        self.svg_with("")
-    }
-
-    /// As [`Picture::html`], but the element loads the file that [`Picture::save`] wrote with this
-    /// name.
-    pub(crate) fn linked_html(&self, name: &str, language: Language) -> String {
-        let Picture { width, height, .. } = self;
-        let title = self.escaped_title().replace('"', "&quot;");
-        let image = format!(
-            "<img src=\"{name}.svg\" alt=\"{title}\" width=\"{width}\" height=\"{height}\">"
-        );
-        self.metric(&image, language)
-    }
-
-    fn metric(&self, image: &str, language: Language) -> String {
         let caption = format!(
             "<span>{}</span> <small>{}</small>",
             self.escaped_title(),
@@ -100,8 +80,14 @@ impl Picture {
         );
         format!(
             "<figure class=\"chart\"><figcaption>{caption}</figcaption><div \
-             tabindex=\"0\">{image}</div></figure>"
+             tabindex=\"0\">{}</div></figure>",
+            self.inline()
         )
+    }
+
+    /// The bare SVG element, for a page.
+    pub(super) fn inline(&self) -> String {
+        self.svg_with("")
     }
 
     fn escaped_title(&self) -> String {

@@ -26,6 +26,7 @@ pub use terms::chinese_term;
 
 use crate::explanation::{Worded, is_decisive, life};
 use crate::harm_line::headline_in;
+use crate::page::embedded;
 use crate::{CheckedRun, Language, Settings, modules, script};
 
 /// The modules that draw the picture of one moment.
@@ -281,21 +282,8 @@ pub fn lesson_html(tabs: &[Tab], summary: &Texts) -> String {
     page(tabs, 0, Some(summary), &LANGUAGES)
 }
 
-/// The file that has the [`shared_script`]. It lies one directory above the pages that use it.
+/// The file that has the [`shared_script`]. It lies beside the lessons that use it.
 pub const SHARED_FILE: &str = "player.js";
-
-/// Renders only the data of the player, and loads the rest from [`SHARED_FILE`].
-pub(crate) fn html_with_shared_script(tabs: &[Tab], opens: usize) -> String {
-    let missing = format!(
-        "This page belongs to a collection, and its player is in ../{SHARED_FILE}. The command at \
-         the end of this page writes a page that needs no other file."
-    );
-    let on_error = format!("document.querySelector('.player').textContent = '{missing}'");
-    format!(
-        "{}<script src=\"../{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n",
-        runs(tabs, opens, None)
-    )
-}
 
 /// Renders only the data of a lesson, and loads the rest from a [`SHARED_FILE`] in the same
 /// directory.
@@ -371,16 +359,6 @@ fn style_and_texts(languages: &[&'static str]) -> String {
         languages.iter().map(|language| ((*language).to_owned(), words(language))).collect();
     let texts = embedded("player-words", &Vocabulary { words, terms: terms::terms(languages) });
     format!("<style>\n{style}</style>\n{texts}")
-}
-
-/// Renders data as an element that a script can read.
-fn embedded(id: &str, data: &impl Serialize) -> String {
-    let json = serde_json::to_string(data).expect("the data have string keys and finite numbers");
-    // Nothing in the data may end the element that holds them.
-    format!(
-        "<script type=\"application/json\" id=\"{id}\">{}</script>\n",
-        json.replace("</", "<\\/")
-    )
 }
 
 fn words(language: &str) -> serde_json::Value {
