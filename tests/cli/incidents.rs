@@ -475,3 +475,34 @@ fn durability_asks_only_about_records_and_fails_if_the_file_itself_loses_some() 
     let weak = shell("faultline durability mine.toml --set acks=1", &here);
     assert_eq!(weak.status.code(), Some(1));
 }
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn each_failed_cell_leads_to_the_report_of_the_run_that_has_its_value() {
+    let file = MIN_ISR_1
+        .replace("acks = 'all'", "acks = 1")
+        .replace("'partial-cut', 'lost-disk'", "'power-loss', 'stop'")
+        .replace("lost = 0", "lost = 0, write-outage = '< 5s'");
+    let here = directory_with(&file);
+    shell("faultline fuzz mine.toml --seeds 1 --shard 1/1 --out out", &here);
+    shell("faultline merge out", &here);
+    let read = |name: &str| -> Value {
+        serde_json::from_slice(&std::fs::read(here.path().join("out").join(name)).unwrap()).unwrap()
+    };
+
+    let mut rows_with_two_runs = 0;
+    for row in read("report.json")["incidents"].as_array().unwrap() {
+        let mut pages = std::collections::BTreeSet::new();
+        for (nth, cell) in row["expectations"].as_array().unwrap().iter().enumerate() {
+            if cell["passed"] != false {
+                continue;
+            }
+            let page = row["pages"][nth].as_str().unwrap();
+            let metrics = &read(&page.replace(".html", ".json"))["runs"][0]["metrics"];
+            assert_eq!(metrics[cell["metric"].as_str().unwrap()], cell["value"], "{row}");
+            pages.insert(page);
+        }
+        rows_with_two_runs += usize::from(pages.len() > 1);
+    }
+    assert!(rows_with_two_runs > 0);
+}

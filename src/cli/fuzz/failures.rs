@@ -75,6 +75,14 @@ impl<'a> Failures<'a> {
         })
     }
 
+    /// The page of a failure leads back to the table of incidents, if the campaign has one.
+    pub fn neighbours(&self) -> Neighbours {
+        if self.tables.is_empty() {
+            return files::UNLISTED;
+        }
+        Neighbours { home: Some("../campaign.html"), picture: "../campaign.svg" }
+    }
+
     /// Announces and saves the failures that are new.
     pub fn add(&self, tally: &Tally) {
         let mut stages = lock(&self.stages);
@@ -160,7 +168,7 @@ impl<'a> Failures<'a> {
 
         inform(&format!("Explaining {}.", path.display()));
         let jobs = self.args.jobs.map_or_else(cores, usize::from);
-        write_page(&mut report, self.out, &path, files::UNLISTED, jobs)?;
+        write_page(&mut report, self.out, &path, self.neighbours(), jobs)?;
         lock(&self.of_incidents)[0] = report;
         Ok(())
     }
@@ -194,7 +202,7 @@ impl<'a> Failures<'a> {
         }
 
         let jobs = self.args.jobs.map_or_else(cores, usize::from);
-        write_page(&mut report, self.out, &path, files::UNLISTED, jobs)?;
+        write_page(&mut report, self.out, &path, self.neighbours(), jobs)?;
         note(&report);
         Ok(())
     }

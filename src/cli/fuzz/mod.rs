@@ -18,7 +18,6 @@ use faultline_fuzz::incidents::Table;
 use faultline_fuzz::shard::Plan as _;
 use faultline_fuzz::shard::Shard;
 use faultline_protocol::defect::Defect;
-use faultline_run_report::files;
 use faultline_run_report::folder::OutputFolder;
 use faultline_runner::interrupt::catch;
 use faultline_runner::pool::{cores, lock};
@@ -405,7 +404,8 @@ fn conclude(
         // The page of each failed incident takes a run.
         if !interrupt::is_interrupted() {
             let _step = pool::spinner("writing a page for each failed incident");
-            report.add_pages(&own.file, |file| write_plain_page(out, file, files::UNLISTED))?;
+            report
+                .add_pages(&own.file, |file| write_plain_page(out, file, failures.neighbours()))?;
         }
         save_page(campaign, &report, tally.runs.max(1), out)?;
     }

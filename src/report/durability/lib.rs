@@ -201,6 +201,12 @@ impl Cell {
         self.runs.iter().filter(|run| run.lost > 0)
     }
 
+    /// The first run that has lost the median of the losses.
+    fn median_loss(&self) -> Option<&RunMetrics> {
+        let lost = median(self.losing().map(|run| run.lost))?;
+        self.runs.iter().find(|run| run.lost == lost)
+    }
+
     pub fn loses(&self) -> bool {
         self.losing().next().is_some()
     }

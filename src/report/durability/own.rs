@@ -5,8 +5,8 @@ use std::io;
 use faultline_fuzz::incidents::{IncidentResult, Row};
 use faultline_run_report::chart::{Grid, GridCell, GridRow, Picture, Shade, number};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::{Look, wrap};
-use faultline_scenario::render;
+use faultline_run_report::{Harm, Look, wrap};
+use faultline_scenario::{Scenario, render};
 use itertools::Itertools as _;
 use serde_json::json;
 use unicode_width::UnicodeWidthStr as _;
@@ -145,25 +145,70 @@ impl Durability<'_> {
         sentences
     }
 
-    /// Writes a scenario for each incident that fails under a setting. Returns the failure modes of
-    /// those that have run.
+    /// Writes the scenarios of the runs behind the cells. Returns the failure mode of each cell's
+    /// first run.
     pub(crate) fn write_own_failures(&self, folder: &OutputFolder) -> io::Result<Modes> {
         let mut modes = Modes::new();
         for table in self.shown_tables() {
             for row in &table.incidents {
-                let Some(case) = row.cases.iter().min_by_key(|case| !case.loses_records()) else {
-                    continue;
-                };
-                let name = cell_name(row, &table.setting);
-                folder.write(format!("cells/{name}.toml"), render(&case.scenario, &[]))?;
-
-                if case.is_confirmed {
-                    let mode = mode_of(&case.scenario, case.scenario.seed, case.loses_records());
-                    modes.extend(mode.map(|mode| (name, mode)));
+                let runs = CellRun::all(row, &table.setting);
+                for run in &runs {
+                    folder.write(&run.file, render(run.scenario, &[]))?;
                 }
+
+                let Some(CellRun { scenario, .. }) = runs.first() else { continue };
+                let harm = match (row.lost, row.duplicated) {
+                    (0, 0) => None,
+                    (0, _) => Some(Harm::Duplicated),
+                    _ => Some(Harm::Lost),
+                };
+                let mode = mode_of(scenario, scenario.seed, harm);
+                modes.extend(mode.map(|mode| (cell_name(row, &table.setting), mode)));
             }
         }
         Ok(modes)
+    }
+}
+
+/// A run that has given a cell some of its values.
+pub(crate) struct CellRun<'a> {
+    /// Its path below the report.
+    pub file: String,
+    /// Such as `lost 37`.
+    pub values: Vec<String>,
+    scenario: &'a Scenario,
+}
+
+impl<'a> CellRun<'a> {
+    /// The run of the number that the cell shows comes first.
+    pub fn all(row: &'a Row, setting: &str) -> Vec<CellRun<'a>> {
+        let mut values = vec![
+            (format!("lost {}", row.lost), row.witness_of_lost.as_ref()),
+            (format!("duplicated {}", row.duplicated), row.witness_of_duplicated.as_ref()),
+        ];
+        for cell in &row.expectations {
+            values.push((format!("{} {}", cell.metric, cell.text), cell.witness.as_deref()));
+        }
+        if !row.breaks_expectation()
+            && let Some(case) = row.cases.first()
+        {
+            values.push((case.failure.signature.to_string(), Some(&case.scenario)));
+        }
+
+        let mut runs: Vec<CellRun<'a>> = Vec::new();
+        for (value, scenario) in values.into_iter().unique_by(|(value, _)| value.clone()) {
+            let Some(scenario) = scenario else { continue };
+            if let Some(run) = runs.iter_mut().find(|run| run.scenario == scenario) {
+                run.values.push(value);
+                continue;
+            }
+
+            let number =
+                if runs.is_empty() { String::new() } else { format!("-{}", runs.len() + 1) };
+            let file = format!("cells/{}{number}.toml", cell_name(row, setting));
+            runs.push(CellRun { file, values: vec![value], scenario });
+        }
+        runs
     }
 }
 

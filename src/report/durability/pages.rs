@@ -18,7 +18,7 @@ use super::cluster::{ACKS_1, AS_WRITTEN, FLUSH, MIN_ISR_2, SETTINGS};
 use super::columns::INCIDENTS;
 use super::load::micros;
 use super::on_kafka::Played;
-use super::own::{cell_name, own_cell};
+use super::own::{CellRun, cell_name, own_cell};
 use super::report::{Words, defect_file};
 use super::{Cell, Choice, Confirmation, Durability, Results, Situation};
 
@@ -31,11 +31,12 @@ const DEFECTS: [&str; 4] = [
 ];
 
 /// The words that the templates use as they are.
-const PLAIN: [&str; 35] = [
+const PLAIN: [&str; 36] = [
     "heading",
     "kind",
     "copy",
     "close",
+    "commands-folder",
     "matrix-opens",
     "one-place",
     "several-places",
@@ -113,7 +114,8 @@ struct Cause {
     /// The name and the rule of its failure mode.
     mode: Option<[String; 2]>,
     note: Option<String>,
-    commands: Vec<String>,
+    /// Each command, after the values of the cell that its run has.
+    commands: Vec<(Option<String>, String)>,
 }
 
 impl Durability<'_> {
@@ -271,13 +273,24 @@ impl Durability<'_> {
         });
 
         let run = |seed| format!("faultline run cells/{}.toml --seed {seed}", cell.name());
-        let seed = cell.losing().chain(&cell.runs).next().map(|run| run.seed);
-        let mut commands = Vec::from_iter(seed.map(run));
+        let mut commands = Vec::new();
+        let shown = cell.median_loss().or(cell.runs.first());
+        commands.extend(shown.map(|shown| (None, run(shown.seed))));
+
+        // The outage is a median of its own, so another run may have it.
+        if let Some(ms) = cell.outage_ms()
+            && shown.is_some_and(|shown| shown.outage_ms != ms)
+            && let Some(stopped) = cell.runs.iter().find(|run| run.outage_ms == ms)
+        {
+            let stops = words.say("stops", json!({ "time": Words::seconds(ms) }));
+            commands.push((Some(stops), run(stopped.seed)));
+        }
         if let Some(seed) = played.and_then(Played::losing_seed) {
-            commands.push(run(seed) + " --on kafka");
+            commands.push((None, run(seed) + " --on kafka"));
         }
         if let Some(loss) = &cell.defect {
-            commands.push(format!("faultline run {} --seed {}", defect_file(cell), loss.run.seed));
+            let command = format!("faultline run {} --seed {}", defect_file(cell), loss.run.seed);
+            commands.push((None, command));
         }
         Cause {
             id: cell.name(),
@@ -387,22 +400,25 @@ fn described(mode: Mode, words: Words) -> String {
     words.language.capitalized("durability-mode", fields)
 }
 
-/// Describes an incident of a user's file under one setting, if it has failed.
+/// Describes an incident of a user's file under one setting, if it has failed or harmed records.
 fn own_cause(row: &Row, setting: &str, words: Words) -> Option<Cause> {
-    row.cases.first()?;
+    let runs = CellRun::all(row, setting);
+    if runs.is_empty() {
+        return None;
+    }
 
-    let id = cell_name(row, setting);
-    let failed = row.expectations.iter().filter(|cell| cell.has_failed());
     let fields = json!({
         "setting": words.listed("settings", setting),
         "when": row.title.say(words.language),
-        "found": failed.map(|cell| format!("{} {}", cell.metric, cell.text)).join(", "),
+        "has_failed": row.has_failed(),
     });
+    let command =
+        |run: &CellRun<'_>| (Some(run.values.join(", ")), format!("faultline run {}", run.file));
     Some(Cause {
+        id: cell_name(row, setting),
         title: words.say("own-failure", fields),
         mode: None,
         note: None,
-        commands: vec![format!("faultline run cells/{id}.toml")],
-        id,
+        commands: runs.iter().map(command).collect(),
     })
 }

@@ -5,7 +5,7 @@ use std::io;
 use faultline_explore::Witness;
 use faultline_run_report::chart::{Grid, GridCell, GridRow, Layout, Picture, Shade, number};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::{CheckedRun, Harm, Language, Look, Mode, assumed, median, wrap};
+use faultline_run_report::{CheckedRun, Harm, Language, Look, Mode, assumed, wrap};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{FaultKind, Scenario};
 use faultline_search_report::explored::write_witness;
@@ -60,7 +60,7 @@ impl Words {
     }
 
     /// A time with one or two digits.
-    fn seconds(ms: u64) -> String {
+    pub fn seconds(ms: u64) -> String {
         let seconds = ms as f64 / 1e3;
         match ms {
             ..95 => format!("{:.2} s", seconds.max(0.01)),
@@ -126,7 +126,7 @@ impl Durability<'_> {
         if self.loses_all(cell) || self.lost_ms(cell).is_none() {
             return None;
         }
-        median(cell.losing().map(|run| run.lost))
+        cell.median_loss().map(|run| run.lost)
     }
 
     /// The loss of a cell in one word or metric.
@@ -288,8 +288,9 @@ impl Durability<'_> {
         for cell in &self.results.cells {
             let text = self.scenario(cell);
             let scenario = faultline_scenario::parse("cell", "", &text).expect("it has run before");
-            if let Some(run) = cell.losing().next() {
-                modes.extend(mode_of(&scenario, run.seed, true).map(|mode| (cell.name(), mode)));
+            if let Some(run) = cell.median_loss() {
+                let mode = mode_of(&scenario, run.seed, Some(Harm::Lost));
+                modes.extend(mode.map(|mode| (cell.name(), mode)));
             }
             folder.write(format!("cells/{}.toml", cell.name()), text)?;
             if let Some(loss) = &cell.defect {
@@ -427,8 +428,8 @@ pub(crate) fn defect_file(cell: &Cell) -> String {
     format!("losses/{}-defect.toml", cell.name())
 }
 
-/// The failure mode of a run, if one is known. It is that of the lost records if the run `loses`.
-pub(crate) fn mode_of(scenario: &Scenario, seed: u64, loses: bool) -> Option<Mode> {
+/// The failure mode of a run's `harm`, or else its first one, if that is known.
+pub(crate) fn mode_of(scenario: &Scenario, seed: u64, harm: Option<Harm>) -> Option<Mode> {
     let report = CheckedRun::of(scenario, 0, &run_one(scenario, 0, seed, RunOptions::default()));
-    report.modes.iter().find(|occurrence| !loses || occurrence.harm == Harm::Lost)?.mode
+    report.modes.iter().find(|occurrence| harm.is_none_or(|harm| occurrence.harm == harm))?.mode
 }

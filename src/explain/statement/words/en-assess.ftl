@@ -606,6 +606,10 @@ durability-situation =
     .all-power = All power fails, with ELR
 durability-yours = {$racks ->
     [null] Any number of servers
+    [0] {$servers ->
+        [1] 1 server
+       *[other] {$servers} servers
+        }
    *[other] {$racks ->
         [1] 1 rack
        *[other] {$racks} racks
@@ -613,10 +617,6 @@ durability-yours = {$racks ->
         [0] {""}
         [1] {" "}and 1 server
        *[other] {" "}and {$servers} servers
-        }
-    [0] {$servers ->
-        [1] 1 server
-       *[other] {$servers} servers
         }
     } at a time{$only ->
     [null] {""}
@@ -897,7 +897,10 @@ durability-unfinished = {$count ->
 durability-own-columns = All: acks=all with min.insync.replicas=1. ISR 2: min.insync.replicas=2.
 durability-own-legend = A cell has its worst run, which may be on slow links. ✓: no record was lost or duplicated, which promises nothing with acks=0 or 1.
     ?: the incident did not come about, or its run could not be checked. n/a: it cannot happen with that setting.
-durability-own-failure = {$setting} fails when {$when}. {$found}
+durability-own-failure = {$setting} {$has_failed ->
+    [true] fails
+   *[false] harms records
+    } when {$when}.
 durability-copy = Copy
 durability-close = Close
 durability-card-result = {$count ->
@@ -972,7 +975,8 @@ durability-matrix-column =
 durability-cell-seeds = {$count} of {$all} simulated runs lost records.{$has_defect ->
     [true] {" "}The last command shows a known defect that does.
    *[false] {""}
-    } Commands work in the folder of this report.
+    }
+durability-commands-folder = Commands work in the folder of this report.
 durability-how-heading = How it is lost
 durability-method-heading = Caveats and method
 durability-apply-heading = Before you apply the settings

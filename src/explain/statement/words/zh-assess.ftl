@@ -782,7 +782,10 @@ durability-bug = 这个版本的一个 bug 在 {$cell} 中丢了消息。
 durability-unfinished = {$count} 次运行没有结束，未计入。
 durability-own-columns = all 指 acks=all 且 min.insync.replicas=1。ISR 2 指 min.insync.replicas=2。
 durability-own-legend = 每格是最差的一次运行，可能是在慢速链路上。✓：没有消息丢失或重复；acks=0 或 1 时这不是保证。?：事故没有发生，或这次运行无法判定。n/a：该配置下不可能发生。
-durability-own-failure = {$setting} 在{$when}时未通过。{$found}
+durability-own-failure = {$setting} 在{$when}时{$has_failed ->
+    [true] 未通过
+   *[false] 损害了消息
+    }。
 durability-copy = 复制
 durability-close = 关闭
 durability-card-result = {$count ->
@@ -856,7 +859,8 @@ durability-matrix-column =
 durability-cell-seeds = {$all} 次模拟运行中有 {$count} 次丢了消息。{$has_defect ->
     [true] 最后一条命令展示一个会丢消息的已知缺陷。
    *[false] {""}
-    }命令需在本报告的目录中运行。
+    }
+durability-commands-folder = 命令需在本报告的目录中运行。
 durability-how-heading = 如何丢失
 durability-method-heading = 注意事项与方法
 durability-apply-heading = 应用这些配置之前

@@ -42,11 +42,7 @@ impl Report {
             self.seeds_run.saturating_sub(self.failing_runs as u64),
             BLUE,
         );
-        let failures = self
-            .failures
-            .iter()
-            .filter(|failure| failure.incident.is_none())
-            .map(|failure| (failure.signature.clone(), failure.runs as u64, VERMILION));
+        let failures = self.ways.iter().map(|(name, runs)| (name.clone(), *runs, VERMILION));
         let known = self
             .known_defects
             .iter()
@@ -60,9 +56,10 @@ impl Report {
         let runs = counted(self.seeds_run, "run");
         let failing = number(self.failing_runs as u64);
         Bars {
-            title: match self.failures.len() {
+            title: match self.ways.len() {
                 0 if let Some(gap) = &self.gap => format!("Not passed after {runs}: {gap}."),
-                0 => format!("No failure in {runs}."),
+                0 if self.failures.is_empty() => format!("No failure in {runs}."),
+                0 => format!("No failure in {runs} with random faults, but incidents fail."),
                 ways => format!("{failing} of {runs} failed, in {}.", counted(ways as u64, "way")),
             },
             subtitle: self.campaign(),

@@ -1,6 +1,6 @@
 //! The incidents in the report of a campaign: their rows, their failures, and what follows them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use faultline_fuzz::incidents::{Case, IncidentResult, Row, Table};
@@ -28,6 +28,9 @@ pub(super) struct IncidentReport {
     /// The report of its worst run, relative to that of the campaign.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
+    /// For each of its expectations that has failed, the report of the run that has that value.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pages: Vec<Option<String>>,
 }
 
 /// The advice to exclude some kinds of fault.
@@ -49,6 +52,7 @@ impl IncidentReport {
                     title,
                     variant: table.variant.clone(),
                     page: None,
+                    pages: Vec::new(),
                 });
             }
         }
@@ -124,7 +128,7 @@ impl FailureReport {
         } else {
             case.failure.signature.rule.to_string()
         };
-        (report, file_of(case, own_file, &what))
+        (report, file_of(&case.scenario, own_file, &what))
     }
 }
 
@@ -145,35 +149,47 @@ pub(super) fn conditions_of(failed: &Scenario, own: &Scenario) -> Option<String>
 }
 
 /// The scenario of a failed incident. Its name ends with `what`.
-fn file_of(case: &Case, own_file: &str, what: &str) -> found::File {
+fn file_of(scenario: &Scenario, own_file: &str, what: &str) -> found::File {
     let stem = Path::new(own_file).file_stem().unwrap_or_default().to_string_lossy();
     let origin = [format!("This run shows otherwise. It is an incident for {own_file}.")];
     found::File {
         name: format!("{}.toml", found::short_name(&format!("{stem} {what}"))),
-        text: render(&case.scenario, &origin),
+        text: render(scenario, &origin),
         verdict: Verdict::Unexpected,
     }
 }
 
 impl Report {
-    /// Gives each failed incident the report of a run whose failure is certain. `write` saves
-    /// a scenario and its report, and returns the path of that page.
+    /// Gives each failed incident the report of a run whose failure is certain, and each failed
+    /// cell that of its own run. `write` saves a scenario and its report, and returns the path of
+    /// that page.
     pub fn add_pages<E>(
         &mut self,
         own_file: &str,
         write: impl Fn(&found::File) -> Result<String, E>,
     ) -> Result<(), E> {
-        for incident in self.incidents.iter_mut().flatten() {
-            let Some(case) = incident.row.cases.iter().find(|case| case.is_confirmed) else {
-                continue;
+        // The page of each scenario, by its text. Many cells share a run.
+        let mut pages = BTreeMap::new();
+        for failure in &self.failures {
+            let saved = failure.run.as_ref().and_then(|run| run.saved.as_ref());
+            pages.extend(saved.map(|saved| saved.text.clone()).zip(failure.page.clone()));
+        }
+
+        for incident in self.incidents.iter_mut().flatten().filter(|it| it.row.has_failed()) {
+            let Row { title, cases, expectations, .. } = &incident.row;
+            let mut page_of = |scenario: &Scenario| -> Result<String, E> {
+                let file = file_of(scenario, own_file, title.name.name());
+                if !pages.contains_key(&file.text) {
+                    pages.insert(file.text.clone(), write(&file)?);
+                }
+                Ok(pages[&file.text].clone())
             };
 
-            let label = Some(incident.label());
-            let mut explained = self.failures.iter().filter(|failure| failure.when == label);
-            incident.page = match explained.find_map(|failure| failure.page.clone()) {
-                Some(page) => Some(page),
-                None => Some(write(&file_of(case, own_file, incident.row.title.name.name()))?),
-            };
+            let worst = cases.iter().find(|case| case.is_confirmed);
+            incident.page = worst.map(|case| page_of(&case.scenario)).transpose()?;
+            for cell in expectations {
+                incident.pages.push(cell.witness.as_deref().map(&mut page_of).transpose()?);
+            }
         }
         Ok(())
     }

@@ -58,6 +58,9 @@ pub struct Report {
     /// The number of runs, including variations.
     seeds_run: u64,
     failing_runs: usize,
+    /// The failing runs by their signature. `failures` lacks those that an incident has shown too.
+    #[serde(skip)]
+    ways: Vec<(String, u64)>,
     /// The named incidents, which a user's scenario meets before the seeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     incidents: Option<Vec<IncidentReport>>,
@@ -450,6 +453,8 @@ impl Report {
             KnownReport::of(name, known, accepted)
         };
 
+        let way = |found: &Found| (found.failure.signature.to_string(), found.seeds.len() as u64);
+
         Report {
             schema: SCHEMA,
             profile: campaign.profile.name(),
@@ -457,6 +462,7 @@ impl Report {
             first_seed: campaign.first_seed,
             seeds_run: tally.runs,
             failing_runs: tally.failing_runs(),
+            ways: tally.found.iter().map(way).collect(),
             incidents: own.as_ref().map(|_| incidents),
             only_on_copy,
             exclusion: tolerance.and_then(|it| incidents::exclusion(tables, &failures, it)),
@@ -551,21 +557,19 @@ impl Report {
     /// Estimates whether more seeds are worth their time. The chance that the next run finds a new
     /// failure is about the share of runs whose failure was unique (Good and Turing).
     fn outlook(&self) -> String {
-        let once = self.failures.iter().filter(|failure| failure.runs == 1).count() as u64;
-        match once {
-            0 if self.gap.is_some() => "These runs say nothing about further ones.".to_owned(),
-            0 if self.failures.is_empty() => {
-                // The rule of three gives this bound with 95 % confidence.
-                format!("Fewer than one in {} such runs fails.", (self.seeds_run / 3).max(1))
+        let once = self.ways.iter().filter(|(_, runs)| *runs == 1).count() as u64;
+        // The rule of three gives this bound with 95 % confidence.
+        let bound = self.seeds_run / 3;
+
+        match self.seeds_run.checked_div(once) {
+            None if self.gap.is_some() => "These runs say nothing about further ones.".to_owned(),
+            None if bound < 2 => "These runs are too few to predict further ones.".to_owned(),
+            None if self.ways.is_empty() => format!("Fewer than one in {bound} such runs fails."),
+            None => format!("Fewer than one in {bound} further runs would show another failure."),
+            Some(..2) => "More seeds will find more: most runs show a new failure.".to_owned(),
+            Some(runs) => {
+                format!("More seeds will find more: about one run in {runs} shows a new failure.")
             }
-            0 => format!(
-                "Fewer than one in {} further runs would show another failure.",
-                (self.seeds_run / 3).max(1)
-            ),
-            _ => format!(
-                "More seeds will find more: about one run in {} shows a new failure.",
-                self.seeds_run / once
-            ),
         }
     }
 
@@ -604,7 +608,7 @@ impl Report {
         }
 
         let runs = count(*seeds_run, "run");
-        let ways = failures.iter().filter(|failure| failure.incident.is_none()).count();
+        let ways = self.ways.len();
         let of_seeds = match (*failing_runs, ways) {
             _ if *seeds_run == 0 => None,
             (0, _) if !self.only_on_copy.is_empty() => {

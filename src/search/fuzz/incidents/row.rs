@@ -42,6 +42,11 @@ pub struct Row {
     pub lost: u64,
     #[serde(default)]
     pub duplicated: u64,
+    /// The scenarios of those two runs. There is none for a count of zero.
+    #[serde(skip)]
+    pub witness_of_lost: Option<Scenario>,
+    #[serde(skip)]
+    pub witness_of_duplicated: Option<Scenario>,
     /// They are in the order of the table's columns. An excluded incident has none.
     pub expectations: Vec<Cell>,
     /// The runs that have failed, the worst first.
@@ -67,6 +72,9 @@ pub struct Cell {
     pub value: u64,
     /// The value with its unit.
     pub text: String,
+    /// The scenario whose run has this value. Only a failed cell of a row has one.
+    #[serde(skip)]
+    pub witness: Option<Box<Scenario>>,
     /// The name of the metric, and the topic or the group.
     #[serde(skip)]
     subject: (String, Option<String>),
@@ -228,6 +236,7 @@ impl Cell {
                 Some(metric) if metric.is_time() => Language::English.duration(expectation.actual),
                 Some(_) | None => expectation.found(),
             },
+            witness: None,
             subject: (name.to_owned(), expectation.topic.clone().or(expectation.group.clone())),
             forbids_harm: allows_no_harm(metric, compare, value),
             limit: value,
@@ -246,6 +255,7 @@ impl Cell {
             needs_slow_links: false,
             value: 0,
             text: String::new(),
+            witness: None,
             subject: subject_of(column),
             forbids_harm: false,
             limit: column.value,
@@ -307,13 +317,16 @@ impl Row {
             IncidentResult::NotReached
         };
 
-        let results = runs.iter().flat_map(|run| [&run.played].into_iter().chain(run.repetition()));
+        let (lost, witness_of_lost) = highest(&runs, |played| played.lost);
+        let (duplicated, witness_of_duplicated) = highest(&runs, |played| played.duplicated);
         Row {
             title,
             result,
             fails_only_on_copy: cases.is_empty() && runs.iter().any(|it| it.repetition().is_some()),
-            lost: results.clone().map(|played| played.lost).max().unwrap_or(0),
-            duplicated: results.map(|played| played.duplicated).max().unwrap_or(0),
+            lost,
+            duplicated,
+            witness_of_lost,
+            witness_of_duplicated,
             expectations: worst_cells(columns, &runs),
             cases,
         }
@@ -331,6 +344,22 @@ impl Row {
     pub fn loses_records(&self) -> bool {
         self.expectations.iter().any(Cell::is_loss)
     }
+}
+
+/// The highest count of harmed records, and the scenario of the first run that has it.
+fn highest(runs: &[&IncidentRun], count: fn(&Played) -> u64) -> (u64, Option<Scenario>) {
+    let mut highest = (0, None);
+    for run in runs {
+        if count(&run.played) > highest.0 {
+            highest = (count(&run.played), Some(run.scenario_of_harm()));
+        }
+        if let Some(repetition) = run.repetition()
+            && count(repetition) > highest.0
+        {
+            highest = (count(repetition), Some(run.last_scenario().clone()));
+        }
+    }
+    highest
 }
 
 /// Whether the faults of all runs have begun, and each danger was met in at least one of them.
@@ -369,7 +398,18 @@ fn cells_of(run: &IncidentRun, columns: &[Expectation]) -> Vec<Cell> {
         let harm = of_copy.filter(|cell| cell.forbids_harm && cell.has_failed());
         let cell = match own.filter(|cell| cell.has_failed()).or(harm).or(own) {
             Some(cell) if cell.has_failed() => {
-                Cell { needs_slow_links: run.conditions == Conditions::SlowLinks, ..cell.clone() }
+                let is_of_repetition =
+                    run.repetition().is_some() && own.is_some_and(Cell::has_failed);
+                let witness = if cell.forbids_harm && !is_of_repetition {
+                    run.scenario_of_harm()
+                } else {
+                    run.last_scenario().clone()
+                };
+                Cell {
+                    needs_slow_links: run.conditions == Conditions::SlowLinks,
+                    witness: Some(witness.into()),
+                    ..cell.clone()
+                }
             }
             Some(_) if has_missed_danger_of(run, column) => Cell::empty(column, None),
             Some(cell) if run.is_complete || last.failure.is_some() => cell.clone(),

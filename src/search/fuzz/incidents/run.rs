@@ -249,6 +249,20 @@ impl IncidentRun {
         if let Size::Repeated(both) = &self.size { Some(&both.1) } else { None }
     }
 
+    /// The scenario of the repetition, or else of the only run.
+    pub fn last_scenario(&self) -> &Scenario {
+        if let Size::Repeated(both) = &self.size { &both.0 } else { &self.scenario }
+    }
+
+    /// The scenario that shows the harm to records of the first run. A copy loses its limits on
+    /// waiting, because only a run at full size can confirm those.
+    pub fn scenario_of_harm(&self) -> Scenario {
+        match self.size {
+            Size::Full => self.scenario.clone(),
+            Size::Copy(_) | Size::Repeated(_) => with_only_harm(&self.scenario),
+        }
+    }
+
     /// By how many thousandths it has missed a limit on the copy, if only a run at full size can
     /// confirm its failure.
     pub fn unconfirmed_excess(&self) -> Option<i64> {
@@ -269,7 +283,7 @@ impl IncidentRun {
     /// Its failures. A run on a copy can have two, because its harm to records is certain, and its
     /// waits are not.
     pub fn cases(&self) -> Vec<Case> {
-        let of_copy = || self.played.case_of_harm(&with_only_harm(&self.scenario));
+        let of_copy = || self.played.case_of_harm(&self.scenario_of_harm());
         let mut cases = Vec::new();
         match &self.size {
             Size::Full => cases.extend(self.played.case(&self.scenario)),
