@@ -196,8 +196,11 @@ impl<'a> CellRun<'a> {
         }
 
         let mut runs: Vec<CellRun<'a>> = Vec::new();
-        for (value, scenario) in values.into_iter().unique_by(|(value, _)| value.clone()) {
+        for (value, scenario) in values {
             let Some(scenario) = scenario else { continue };
+            if runs.iter().any(|run| run.values.contains(&value)) {
+                continue;
+            }
             if let Some(run) = runs.iter_mut().find(|run| run.scenario == scenario) {
                 run.values.push(value);
                 continue;
