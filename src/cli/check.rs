@@ -2,18 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{anyhow, ensure};
 use faultline_checker::check::{
     self, Anomalies, Anomaly, Context, Evidence, Exemption, GroupMetrics, LostWrite, Measured,
     Options, Percentiles, Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
 use faultline_run_report::{Look, SCHEMA, wrap};
-use faultline_scenario::Source;
+use faultline_scenario::{FileKind, Source};
 use faultline_trace::history::{self, HistoryConfig, HistoryEvent, Joined, MicroOp};
 use faultline_world::name::Name;
 use serde::Serialize;
@@ -292,7 +291,6 @@ fn analyze(args: &CheckArgs) -> anyhow::Result<Outcome> {
 }
 
 fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
-    let mut files = Vec::new();
     for path in &args.histories {
         ensure!(
             !is_scenario(path),
@@ -300,9 +298,10 @@ fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
              run {0}",
             path.display()
         );
-        files.push((path.as_path(), open(path).with_context(|| name(path))?));
     }
 
+    // Only one text is in memory at a time.
+    let files = args.histories.iter().map(|path| (path.as_path(), text_of(path)));
     history::join(files, args.group.as_deref()).map_err(|(path, error)| {
         let name = name(path);
         if is_report(path) {
@@ -329,17 +328,19 @@ fn is_scenario(path: &Path) -> bool {
 
 /// Returns whether this is a report.json of `faultline run`.
 fn is_report(path: &Path) -> bool {
-    let json = File::open(path)
-        .ok()
-        .and_then(|file| serde_json::from_reader::<_, serde_json::Value>(file).ok());
-    json.is_some_and(|json| json.get("runs").is_some())
+    // A pipe cannot be read twice.
+    if !path.is_file() {
+        return false;
+    }
+    let Ok(text) = FileKind::Report.read(path) else { return false };
+    serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|json| json.get("runs").is_some())
 }
 
-fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
+fn text_of(path: &Path) -> io::Result<String> {
     if path == Path::new("-") {
-        return Ok(Box::new(io::stdin().lock()));
+        return FileKind::History.read_from(io::stdin().lock());
     }
-    Ok(Box::new(BufReader::with_capacity(1 << 16, File::open(path)?)))
+    FileKind::History.read(path)
 }
 
 fn json(outcome: &Outcome) -> String {

@@ -124,7 +124,7 @@ fn read(path: &Path) -> anyhow::Result<String> {
     let file = fs::symlink_metadata(path)?;
     ensure!(file.is_file(), "it is not a regular file");
     ensure!(file.len() <= ANSWER_BYTES_MAX, "it has more than {ANSWER_BYTES_MAX} bytes");
-    String::from_utf8(fs::read(path)?).context("it is not text in UTF-8")
+    Ok(faultline_scenario::read_text(path)?)
 }
 
 fn csv(homework: &Homework, rows: &[Row]) -> String {

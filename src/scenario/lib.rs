@@ -34,6 +34,7 @@ mod edited_axes;
 mod expect;
 mod expression;
 mod faults;
+mod file_kind;
 pub mod hardware;
 mod machines;
 mod mirror;
@@ -74,6 +75,7 @@ pub use faults::{
     Action, AdminAction, Affected, ClockAction, Cycle, FaultKind, Link, Machines, Messages,
     NetworkAction, ProcessAction, Rejection, Resolve, Roll, Strike, disk,
 };
+pub use file_kind::FileKind;
 pub use mirror::{FailoverOffsets, MIRROR, Mirror};
 pub use model::*;
 pub use output::Output;
@@ -103,13 +105,12 @@ pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
     parse(&name, &file, &text)
 }
 
-/// Reads a file's text without the byte order mark that some editors put before the claim.
+/// Reads the text of a scenario, a lesson or a homework.
 ///
 /// # Errors
-/// The file cannot be read, or is not UTF-8.
+/// See [`FileKind::read`].
 pub fn read_text(path: &Path) -> io::Result<String> {
-    let text = std::fs::read_to_string(path)?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    FileKind::Scenario.read(path)
 }
 
 /// Splits a variant's label, such as `acks=1,min.insync.replicas=2`, into its settings. A list such

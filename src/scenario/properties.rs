@@ -7,10 +7,10 @@ use faultline_config::{ClientProfile, Scope, scopes_of};
 
 use super::diagnostics::Diagnostics;
 use super::draft::Setting;
-use super::output;
 use super::settings::{self, Refusal, Sorter};
 use super::table::{Section, Spanned, Text};
 use super::vocabulary::CLIENT;
+use super::{FileKind, output};
 
 /// The first key that is set wins (`KafkaConfig.logDirs`).
 const LOG_DIRS: [&str; 2] = ["log.dirs", "log.dir"];
@@ -123,7 +123,7 @@ pub(crate) fn text_of(name: &Text, diagnostics: &mut Diagnostics) -> Option<Stri
     };
 
     let path = directory.join(&name.value);
-    match read_small_file(&path) {
+    match read_regular_file(&path) {
         Ok(text) => Some(text),
         Err(error) => {
             diagnostics
@@ -134,14 +134,12 @@ pub(crate) fn text_of(name: &Text, diagnostics: &mut Diagnostics) -> Option<Stri
     }
 }
 
-/// The scenario may come from a link, and name a device or a huge file.
-fn read_small_file(path: &Path) -> std::io::Result<String> {
-    const BYTES_MAX: u64 = 4 << 20;
-    let file = std::fs::metadata(path)?;
-    if !file.is_file() || file.len() > BYTES_MAX {
-        return Err(std::io::Error::other("it is not a regular file of at most 4 MiB"));
+/// The scenario may come from a link, and name a device or a pipe.
+fn read_regular_file(path: &Path) -> std::io::Result<String> {
+    if !std::fs::metadata(path)?.is_file() {
+        return Err(std::io::Error::other("it is not a regular file"));
     }
-    std::fs::read_to_string(path)
+    FileKind::Properties.read(path)
 }
 
 #[cfg(test)]

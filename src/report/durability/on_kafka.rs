@@ -1,10 +1,11 @@
 //! What Apache Kafka did in the cells. `tests/suites/kafka/durability` plays their files there.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use faultline_run_report::median;
+use faultline_scenario::FileKind;
 use serde::{Deserialize, Serialize};
 
 use super::Cell;
@@ -43,9 +44,9 @@ impl OnKafka {
     /// # Errors
     /// The file cannot be read, or has another form.
     pub fn read(directory: &Path) -> io::Result<OnKafka> {
-        match fs::read(directory.join("on-kafka.json")) {
+        match FileKind::Report.read(&directory.join("on-kafka.json")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(OnKafka::default()),
-            bytes => Ok(serde_json::from_slice(&bytes?)?),
+            text => Ok(serde_json::from_str(&text?)?),
         }
     }
 

@@ -667,8 +667,7 @@ fn a_report_directory_holds_page_history_and_trace() {
         std::fs::read_to_string(directory.path().join(name)).expect("it was just written")
     };
     let (config, history) =
-        faultline_trace::history::read(read("history-acks=1-7.jsonl").as_bytes())
-            .expect("our own history");
+        faultline_trace::history::read(&read("history-acks=1-7.jsonl")).expect("our own history");
     let expected = config.texts("expected").expect("what the checker expects");
     assert!(expected["lost-write"].contains("acks=1"), "{expected:?}");
     assert_eq!(history.len(), outcomes[1].history.len());

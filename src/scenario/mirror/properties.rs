@@ -91,11 +91,10 @@ fn flow(
     source: &str,
     target: &str,
 ) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
-    let unescape = |entry: Property| Property { value: unescaped(&entry.value), ..entry };
     let entries = if strimzi::is_resource(text) {
         strimzi::entries(text, source, target)
     } else {
-        settings::parse(text).map(|all| all.into_iter().map(unescape).collect())
+        settings::parse(text)
     };
     let entries = entries.map_err(|refusal| refusal.to_string())?;
 
@@ -220,9 +219,4 @@ fn spellings(key: &str, source: &str, target: &str) -> Vec<String> {
         "offset.storage.replication.factor" => vec![format!("{target}.{key}"), key.to_owned()],
         _ => vec![key.to_owned(), format!("{source}->{target}.{key}")],
     }
-}
-
-/// Java's `Properties` drops a single backslash, which matters in regular expressions.
-fn unescaped(value: &str) -> String {
-    Vec::from_iter(value.split(r"\\").map(|part| part.replace('\\', ""))).join(r"\")
 }

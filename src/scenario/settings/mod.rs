@@ -5,6 +5,7 @@
 //! its value, and no message quotes a value, so a password cannot reach any output. `spellings` has
 //! the names of other clients.
 
+mod java;
 mod spellings;
 pub mod yaml;
 
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use faultline_config::{ClientProfile, ConfigError, Scope, canonical_name, check, unknown_key};
 use itertools::Itertools as _;
 
+pub use self::java::{parse, with_line_feeds};
 use self::spellings::is_spring;
 
 /// One key of a file.
@@ -328,48 +330,6 @@ fn is_known(scope: Scope, key: &str) -> bool {
         return true;
     }
     if scope == Scope::Broker { is_among(ELSEWHERE, key) } else { spellings::is_librdkafkas(key) }
-}
-
-/// Reads a text as `java.util.Properties` does. `=`, `:` or blanks separate key and value, `#` and
-/// `!` begin a comment, and a final backslash continues the line. The last value of a key wins.
-///
-/// # Errors
-/// Java accepts any text. This refuses a line that has no key, and the nesting of YAML.
-pub fn parse(text: &str) -> Result<Vec<Property>, Refusal> {
-    let mut entries: Vec<Property> = Vec::new();
-    let mut lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
-    while let Some((line, start)) = lines.next() {
-        let mut whole = start.trim().to_owned();
-        if whole.is_empty() || whole.starts_with(['#', '!']) {
-            continue;
-        }
-        while whole.ends_with('\\') {
-            whole.pop();
-            whole += lines.next().map_or("", |(_, next)| next.trim());
-        }
-
-        let (key, rest) = whole.split_at(whole.find(['=', ':', ' ', '\t']).unwrap_or(whole.len()));
-        let value = rest.trim_start().strip_prefix(['=', ':']);
-        let is_key = key.starts_with(|first: char| first.is_ascii_alphabetic())
-            && key.chars().all(|c| {
-                c.is_ascii_alphanumeric() || "._-[]".contains(c) || (c == '>' && key.contains("->"))
-            });
-        // A blank only counts as a separator after something that looks like a key of Kafka.
-        let looks_like_kafka =
-            key.contains('.') || ["acks", "retries", "clusters", "topics", "groups"].contains(&key);
-        let has_value = value.is_some() || (!rest.is_empty() && looks_like_kafka);
-        if !is_key || !has_value || rest == ":" {
-            return Err(Refusal::new(line, "expected `key=value`, as in a properties file"));
-        }
-
-        entries.retain(|other| other.key != key);
-        entries.push(Property {
-            line,
-            key: key.to_owned(),
-            value: value.unwrap_or(rest).trim().to_owned(),
-        });
-    }
-    Ok(entries)
 }
 
 /// Replaces each `${NAME<separator>default}` by its default. A placeholder without a default stays.

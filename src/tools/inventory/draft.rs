@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use faultline_config::Scope;
+use faultline_scenario::FileKind;
 use faultline_scenario::settings::{self, Property, Refusal, Sorter, is_among, listed, yaml};
 use itertools::Itertools as _;
 
@@ -116,7 +117,7 @@ impl Draft {
     pub fn read_cluster(&mut self, path: &Path) -> Result<(), Error> {
         self.read_file(path, |draft, text, whole| {
             draft.note_filters(whole);
-            let kind = draft.recognize(text)?;
+            let kind = draft.recognize(text, whole)?;
             let last = whole.rsplit('\n').next().unwrap_or(whole).trim();
             // JSON shows its own end, and so does the last column of a listing.
             let shows_end = text.trim_start().starts_with('{')
@@ -150,15 +151,16 @@ impl Draft {
     ) -> Result<(), Error> {
         self.place = path.display().to_string();
         self.sorter = Sorter::default();
-        let bytes = std::fs::read(path)
+        let whole = FileKind::of_settings(path)
+            .read(path)
             .map_err(|error| Error(format!("{} cannot be read: {error}", self.place)))?;
         self.date =
             path.metadata().and_then(|file| file.modified()).ok().and_then(crate::unix_seconds);
         self.inventory.dated = self.inventory.dated.max(self.date);
 
         // A comment becomes an empty line, so that the other lines keep their numbers.
-        let whole = String::from_utf8_lossy(&bytes);
-        let lines = whole.trim_start_matches('\u{feff}').lines();
+        let whole = settings::with_line_feeds(&whole);
+        let lines = whole.lines();
         let text =
             lines.map(|line| if line.trim_start().starts_with('#') { "" } else { line }).join("\n");
 
@@ -495,8 +497,8 @@ impl Draft {
         }
     }
 
-    /// Reads a file of the cluster, and returns what it is.
-    fn recognize(&mut self, text: &str) -> Result<&'static str, Refusal> {
+    /// Reads a file of the cluster, and returns what it is. `text` is `whole` without comments.
+    fn recognize(&mut self, text: &str, whole: &str) -> Result<&'static str, Refusal> {
         let first = 1 + text.lines().position(|line| !line.trim().is_empty()).unwrap_or(0);
         if text.trim_start().starts_with('{') && !text.trim_start().starts_with("{{") {
             let json: serde_json::Value = serde_json::from_str(text)
@@ -545,7 +547,7 @@ impl Draft {
             return Err(refusal);
         }
 
-        let entries = settings::parse(text).map_err(|refusal| {
+        let entries = settings::parse(whole).map_err(|refusal| {
             Refusal::new(refusal.line, format!("{}. {EXPECTED}", refusal.message))
         })?;
         match settings::check_scope(Scope::Broker, &entries) {

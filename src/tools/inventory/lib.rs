@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use faultline_config::ClientProfile;
-use faultline_scenario::settings;
+use faultline_scenario::{FileKind, settings};
 pub use model::*;
 pub use node::{Node, NodeId, Role, State, Storage};
 pub use origin::{Known, Origin};
@@ -86,7 +86,8 @@ pub fn read(inputs: &Inputs) -> Result<Inventory, Error> {
 /// # Errors
 /// The file cannot be read, or is no properties file.
 pub fn command_config(path: &Path) -> Result<Config, Error> {
-    let text = std::fs::read_to_string(path)
+    let text = FileKind::of_settings(path)
+        .read(path)
         .map_err(|error| Error(format!("cannot read {}: {error}", path.display())))?;
     let entries = settings::parse(&text)
         .map_err(|refusal| Error(format!("{}, {refusal}", path.display())))?;

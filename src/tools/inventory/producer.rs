@@ -124,7 +124,7 @@ fn uniform(key: &str) -> String {
 
 /// The entries of each document in a file of YAML or of properties.
 fn documents(name: &str, text: &str) -> Result<Vec<Vec<Property>>, Refusal> {
-    let lines = text.trim_start_matches('\u{feff}').lines().collect_vec();
+    let lines = text.lines().collect_vec();
     let without_comments =
         lines.iter().filter(|line| !line.trim_start().starts_with('#')).join("\n");
     let is_flat_yaml =

@@ -60,7 +60,7 @@ impl Faults {
         let mut faults = Faults { schedule, fired: BTreeSet::new(), nodes, origin: real::now() };
 
         let Some(path) = &settings.options.faults else { return Ok(faults) };
-        let text = std::fs::read_to_string(path)
+        let text = faultline_scenario::read_text(path)
             .with_context(|| format!("{} cannot be read", path.display()))?;
         let mut rng = Rng::seed_from_u64(std::process::id().into());
         for mut fault in faultline_scenario::parse_faults(path, &text, nodes, check)? {

@@ -43,6 +43,7 @@ fn rows() -> Vec<Row> {
     let mut lines = Vec::new();
     history::write(&mut lines, &HistoryConfig::default(), &history)
         .expect("memory takes everything");
+    let lines = String::from_utf8(lines).expect("JSON is UTF-8");
 
     vec![
         row(PLAIN, &mut || {
@@ -58,7 +59,7 @@ fn rows() -> Vec<Row> {
             assert!(check::measure(&history).realtime_lag_ms.is_some(), "polls lag")
         }),
         row(READ, &mut || {
-            let (_, events) = history::read(lines.as_slice()).expect("our own history");
+            let (_, events) = history::read(&lines).expect("our own history");
             assert_eq!(events.len(), history.len());
         }),
     ]

@@ -2,6 +2,7 @@
 
 mod boundary;
 mod generated;
+mod saved_files;
 
 use std::fs;
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 
 use super::{HistoryConfig, HistoryEvent, MicroOp};
 
@@ -67,25 +67,12 @@ pub fn write(
 }
 
 /// Reads a history, skipping empty lines and the events of Jepsen's nemesis.
-pub fn read(mut input: impl BufRead) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryError> {
+pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryError> {
     let mut config = None;
     let mut events = Vec::new();
     let mut bad = BadLines::default();
-    let mut bytes = Vec::new();
 
-    for line in 1.. {
-        bytes.clear();
-        if input.read_until(b'\n', &mut bytes)? == 0 {
-            break;
-        }
-
-        let text = match std::str::from_utf8(&bytes) {
-            Ok(text) => text.trim(),
-            Err(error) => {
-                bad.add(line, format!("not UTF-8: {error}"));
-                continue;
-            }
-        };
+    for (line, text) in (1..).zip(text.lines().map(str::trim)) {
         if text.is_empty() {
             continue;
         }
@@ -165,7 +152,7 @@ mod tests {
     use crate::history::{EventType, Function, Value};
 
     fn parse(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryError> {
-        read(text.as_bytes())
+        read(text)
     }
 
     const THREE: &str = r#"{"config":{"acks":1,"isolation_level":"read_committed","sub_via":["assign"],"ww_deps":true,"colour":{"x":[1]}}}

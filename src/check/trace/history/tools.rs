@@ -5,7 +5,7 @@
 //! records only by payload, which an application may send twice ([`tell_apart`]).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, Cursor, Read};
+use std::io;
 
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
@@ -36,13 +36,14 @@ pub struct Joined {
 /// # Errors
 /// Returns the name of the first file that cannot be read, with the reason.
 pub fn join<N>(
-    files: impl IntoIterator<Item = (N, Box<dyn BufRead>)>,
+    files: impl IntoIterator<Item = (N, io::Result<String>)>,
     group: Option<&str>,
 ) -> Result<Joined, (N, HistoryError)> {
     let mut config = None;
     let mut parts = Vec::new();
-    for (name, input) in files {
-        let part = Part::read(input).map_err(|error| (name, error))?;
+    for (name, text) in files {
+        let part = text.map_err(HistoryError::Io).and_then(|text| Part::read(&text));
+        let part = part.map_err(|error| (name, error))?;
         if let Part::History(found, _) = &part
             && !found.is_empty()
         {
@@ -66,25 +67,18 @@ enum Part {
 }
 
 impl Part {
-    fn read(mut input: Box<dyn BufRead>) -> Result<Part, HistoryError> {
-        let mut first = Vec::new();
+    fn read(text: &str) -> Result<Part, HistoryError> {
         let mut tool = None;
-        for _ in 0..FIRST_LINES_MAX {
-            let start = first.len();
-            if input.read_until(b'\n', &mut first)? == 0 {
-                break;
-            }
-            let line = String::from_utf8_lossy(&first[start..]);
+        for line in text.lines().take(FIRST_LINES_MAX) {
             tool = Tool::of(line.trim());
             if tool.is_some() || line.starts_with('{') {
                 break;
             }
         }
 
-        let input = Cursor::new(first).chain(input);
         match tool {
-            None => read(input).map(|(config, events)| Part::History(config, events)),
-            Some(tool) => lines(tool, input).map(|lines| Part::Printed(tool, lines)),
+            None => read(text).map(|(config, events)| Part::History(config, events)),
+            Some(tool) => lines(tool, text).map(|lines| Part::Printed(tool, lines)),
         }
     }
 
@@ -202,20 +196,17 @@ struct Kcat {
 }
 
 /// Reads what a tool has printed.
-fn lines(tool: Tool, mut input: impl BufRead) -> Result<Vec<Line>, HistoryError> {
+fn lines(tool: Tool, printed: &str) -> Result<Vec<Line>, HistoryError> {
     let mut found = Vec::new();
     let mut polled = Poll::default();
     let mut bad = BadLines::default();
-    let mut bytes = Vec::new();
 
-    for number in 1.. {
-        bytes.clear();
+    for (number, text) in (1..).zip(printed.split_inclusive('\n')) {
         // The tool may have been killed while it wrote its last line.
-        if input.read_until(b'\n', &mut bytes)? == 0 || !bytes.ends_with(b"\n") {
+        if !text.ends_with('\n') {
             break;
         }
 
-        let text = String::from_utf8_lossy(&bytes);
         let text = text.trim_end_matches(['\r', '\n']);
         match tool {
             Tool::ConsoleConsumer => match console_record(text) {
@@ -576,10 +567,7 @@ mod tests {
 {"timestamp":1007,"name":"reco"#;
 
     fn joined(files: &[&'static str]) -> Result<Joined, String> {
-        let files = files
-            .iter()
-            .enumerate()
-            .map(|(at, text)| (at, Box::new(text.as_bytes()) as Box<dyn BufRead>));
+        let files = files.iter().enumerate().map(|(at, text)| (at, Ok((*text).to_owned())));
         join(files, Some("billing")).map_err(|(file, error)| format!("{file}: {error}"))
     }
 

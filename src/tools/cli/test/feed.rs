@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::fs;
+use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use faultline_cli::Exit;
 use faultline_cli::tools::test::FeedArgs;
 use faultline_client::{Outcome, Producer, ProducerRecord, TransactionState};
 use faultline_config::ProducerConfig;
+use faultline_scenario::FileKind;
 use faultline_world::real::{RealEndpoint, RealWorld};
 use faultline_world::{Endpoint, Event, Process, Time, World};
 use serde_json::Value;
@@ -80,8 +82,9 @@ fn copies(args: &FeedArgs) -> anyhow::Result<VecDeque<ProducerRecord>> {
 }
 
 pub(super) fn is_file_of_records(input: &str) -> bool {
-    match fs::read(input) {
-        Ok(bytes) => !bytes.starts_with(b"#!") && !bytes.starts_with(b"\x7fELF"),
+    let mut start = Vec::new();
+    match fs::File::open(input).and_then(|file| file.take(4).read_to_end(&mut start)) {
+        Ok(_) => !start.starts_with(b"#!") && !start.starts_with(b"\x7fELF"),
         Err(_) => {
             !input.contains(' ')
                 && Path::new(input)
@@ -95,7 +98,7 @@ pub(super) fn is_file_of_records(input: &str) -> bool {
 /// so that each seed has the same input.
 fn records(args: &FeedArgs) -> anyhow::Result<VecDeque<ProducerRecord>> {
     let file = args.file.display();
-    let text = fs::read_to_string(&args.file).with_context(|| format!("cannot read {file}"))?;
+    let text = FileKind::Records.read(&args.file).with_context(|| format!("cannot read {file}"))?;
 
     let mut records = VecDeque::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {

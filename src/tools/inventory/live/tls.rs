@@ -3,8 +3,10 @@
 //! Only PEM is read. JKS and PKCS12 need ciphers of their own, so the error names the command that
 //! converts them.
 
+use std::path::Path;
 use std::sync::Arc;
 
+use faultline_scenario::FileKind;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
@@ -29,7 +31,8 @@ const CHAIN: [&str; 4] = [
 const KEY: [&str; 4] =
     ["ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location"];
 
-const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
+/// The first bytes of a JKS file, read as Latin-1.
+const JKS_MAGIC: &str = "\u{fe}\u{ed}\u{fe}\u{ed}";
 
 pub fn configure(config: &Config) -> Outcome<Tls> {
     let mut roots = RootCertStore::empty();
@@ -91,14 +94,14 @@ fn pem(config: &Config, keys: [&'static str; 4]) -> Outcome<Option<(&'static str
     let mut text = value.to_owned();
     if key.ends_with(".location") {
         // The value is not quoted before it proves to be a path, because it may be a key in the
-        // wrong place.
-        let bytes = std::fs::read(value)
+        // wrong place. Latin-1 takes any bytes, so a binary keystore gets the advice below.
+        text = FileKind::Properties
+            .read(Path::new(value))
             .map_err(|error| format!("the file of `{key}` cannot be read ({error})"))?;
-        text = String::from_utf8_lossy(&bytes).into_owned();
         if !text.contains("-----BEGIN ") {
             let command = if keys == AUTHORITIES {
                 format!("keytool -list -rfc -keystore '{value}' > ca.pem")
-            } else if bytes.starts_with(&JKS_MAGIC) {
+            } else if text.starts_with(JKS_MAGIC) {
                 format!(
                     "keytool -importkeystore -srckeystore '{value}' -destkeystore client.p12 \
                      -deststoretype PKCS12 && openssl pkcs12 -in client.p12 -nodes -out client.pem"
