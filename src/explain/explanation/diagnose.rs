@@ -23,7 +23,7 @@ use rustc_hash::FxHashMap;
 use crate::clients::{diagnose_deaths, diagnose_hang};
 use crate::explanation::ExplanationBuilder;
 use crate::shares::DeadLetter;
-use crate::{Explanation, Harm, IndexedRun, SameFate};
+use crate::{Explanation, Harm, IndexedRun, SameFate, SameHarm};
 
 /// Finds the failure modes of one entry, the largest part first. The parts add up to the
 /// [amount](Harmed::amount) of the entry. What no mode fits is a part without one.
@@ -52,7 +52,12 @@ pub fn diagnose_all<'r, 'a>(
     run: &'r IndexedRun<'a>,
     entries: &[&Harmed],
 ) -> Vec<Diagnosis<'r, 'a>> {
-    let mut parts: Vec<_> = entries.iter().flat_map(|entry| diagnose(run, entry)).collect();
+    let mut wholes = FxHashMap::default();
+    let mut parts = Vec::new();
+    for entry in entries {
+        let same_harm = *wholes.entry(harm_of(entry)).or_insert_with(|| same_harm(entry, entries));
+        parts.extend(diagnose(run, entry).into_iter().map(|part| Diagnosis { same_harm, ..part }));
+    }
     parts.sort_by_key(|part| part.order);
 
     // The explanations of a mirror differ by more than their deciding events.
@@ -61,6 +66,18 @@ pub fn diagnose_all<'r, 'a>(
     all.extend(join(on_source));
     all.sort_by_key(|part| Reverse(part.amount));
     all
+}
+
+fn harm_of(entry: &Harmed) -> (Harm, Side, Option<Name>) {
+    (entry.kind, entry.scope.cluster, entry.scope.partition())
+}
+
+/// Counts the records of all entries that have the harm and the partition of `own`.
+fn same_harm(own: &Harmed, entries: &[&Harmed]) -> Option<SameHarm> {
+    let alike = entries.iter().filter(|entry| harm_of(entry) == harm_of(own));
+    let records = alike.flat_map(|entry| entry.records());
+    let first = records.clone().min_by_key(|record| record.order)?;
+    Some(SameHarm { records: records.count() as u64, first: first.value })
 }
 
 /// The records, or the part of a wait, that share a mode and its deciding event.
@@ -75,6 +92,7 @@ pub struct Diagnosis<'r, 'a> {
     offsets: Vec<Option<i64>>,
     /// The [order](HarmedRecord::order) of its first record.
     order: Option<usize>,
+    same_harm: Option<SameHarm>,
     evidence: Evidence<'r, 'a>,
 }
 
@@ -94,6 +112,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
             Evidence::Told(explanation) => Some(explanation),
             Evidence::Draft(explanation) => Some(Explanation {
                 same_fate: SameFate::of(&self.offsets),
+                same_harm: self.same_harm.filter(|whole| whole.records > self.amount),
                 ..explanation.end(self.mode)
             }),
         }
@@ -108,6 +127,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
             cluster: entry.scope.cluster,
             offsets: Vec::new(),
             order: entry.records().first().map(|record| record.order),
+            same_harm: None,
             evidence: Evidence::None,
         }
     }
@@ -132,6 +152,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
             cluster: explanation.draft.cluster,
             offsets,
             order: None,
+            same_harm: None,
             evidence: Evidence::Draft(explanation),
         }
     }

@@ -98,6 +98,14 @@ impl SameFate {
     }
 }
 
+/// All records of one partition that have the same harm, whatever their explanations are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SameHarm {
+    pub records: u64,
+    /// The value of the earliest one. Foreign bytes have none.
+    pub first: Option<u64>,
+}
+
 /// The part of a wait that has one failure mode, or that has none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub struct WaitShare {
@@ -149,6 +157,9 @@ pub struct Explanation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ruling: Option<Ruling>,
     pub same_fate: SameFate,
+    /// It is set if `same_fate` has only some of the records with this harm.
+    #[serde(skip)]
+    pub same_harm: Option<SameHarm>,
     /// The share of its mode in a wait that has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<WaitShare>,

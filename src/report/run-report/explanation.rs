@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use faultline_checker::check::Anomaly;
 use faultline_checker::{CheckName, Rule, Ruling};
-use faultline_explanation::{Explanation, Line, SameFate};
+use faultline_explanation::{Explanation, Line, SameFate, SameHarm};
 use faultline_statement::words::Language;
 use faultline_statement::{Confirmed, Fact, Mode, Role, Statement};
 use faultline_timeline::records::Fate;
@@ -102,7 +102,7 @@ impl<'a> Worded<'a> {
         }
     }
 
-    /// `the first lost record`
+    /// `a lost record`
     pub fn title(self) -> String {
         let name = if self.explanation.is_loss() { self.fate() } else { self.explanation.kind };
         let title = self.language.listed("title", name);
@@ -303,10 +303,28 @@ impl<'a> Worded<'a> {
 
         let offsets = self.ranges();
         let partition = if partition.is_empty() { None } else { Some(partition) };
-        Some(self.language.say(
-            "same-fate",
-            json!({ "fate": fate, "partition": partition, "offsets": offsets, "amount": records }),
-        ))
+        let fields = json!({
+            "fate": fate,
+            "partition": partition,
+            "extent": if self.explanation.same_harm.is_some() { "part" } else { "whole" },
+            "offsets": offsets,
+            "amount": records,
+        });
+        Some(self.language.say("same-fate", fields))
+    }
+
+    /// `In all, 350 records of orders-0 have this harm. The first is record 150.`
+    pub fn same_harm(self) -> Option<String> {
+        let Explanation { partition, same_harm, .. } = self.explanation;
+        let SameHarm { records, first } = (*same_harm)?;
+        let is_lost = self.explanation.counted_as() == Some(Harm::Lost);
+        let fields = json!({
+            "fate": if is_lost { self.fate() } else { "other" },
+            "partition": partition,
+            "amount": records,
+            "record": first,
+        });
+        Some(self.language.say("same-harm", fields))
     }
 
     /// `In all, this diagnosis covers 8.503 s of the 8.698 s of waiting.`
@@ -323,6 +341,7 @@ impl<'a> Worded<'a> {
             self.share(),
             self.timeless(&[Role::Step, Role::Note]),
             self.same_fate(),
+            self.same_harm(),
             left_out([self.explanation], self.language),
         ]
         .into_iter()
@@ -419,7 +438,7 @@ pub fn mechanism(run: &CheckedRun, language: Language) -> Option<String> {
     Worded::new(run.first_explanation()?, language).mechanism_beside(&[])
 }
 
-/// The title of an explanation in English, such as `the first lost record`.
+/// The title of an explanation in English, such as `a lost record`.
 pub fn explanation_title(explanation: &Explanation) -> String {
     Worded::new(explanation, Language::English).title()
 }

@@ -375,7 +375,7 @@ fn an_expectation_that_is_not_met_is_unexpected() {
         report
             .explanations
             .iter()
-            .all(|account| crate::explanation_title(account) != "the first lost record")
+            .all(|account| crate::explanation_title(account) != "a lost record")
     );
 }
 

@@ -166,7 +166,7 @@ fn the_refuting_harm_leads_and_a_defect_of_the_release_is_called_known() {
             faultline_run_report::explanation_title(&report.explanations[0]).as_str(),
             report.experiment.as_ref().unwrap().harm
         ),
-        ("the first lost record", Harm::Lost)
+        ("a lost record", Harm::Lost)
     );
     assert_eq!(change_of_fix(&report), "kafka=4.4");
     assert!(

@@ -749,6 +749,9 @@ same-fate = {$fate ->
     }{$partition ->
     [null] {""}
    *[other] {" "}in {$partition}
+    }{$extent ->
+    [part] {" "}in this way
+   *[whole] {""}
     }: {$offsets_count ->
     [0] {""}
    *[other] offsets {$offsets},{" "}
@@ -757,18 +760,25 @@ same-fate = {$fate ->
     [duplicated] the last copies of {records}
    *[other] {records}
     }.
+same-harm = In all, {records} of {$partition} are {$fate ->
+    [lost] lost
+   *[other] affected
+    }.{$record ->
+    [null] {""}
+   *[other] {" "}The first of them is record {$record}.
+    }
 offsets = {$more ->
     [0] {$first} to {$last}
     [1] 1 more range
    *[other] {$more} more ranges
     }
 title =
-    .lost = the first lost record
-    .deleted = the first deleted record
-    .unreadable = the first unreadable record
+    .lost = a lost record
+    .deleted = a deleted record
+    .unreadable = an unreadable record
     .tombstone-missed = missed tombstones
     .aborted-read = aborted records that were read
-    .sent-and-missing = the first missing record
+    .sent-and-missing = a missing record
     .duplicate = duplicated records
     .nonmonotonic-poll = records read again
     .nonmonotonic-send = records written out of order

@@ -674,7 +674,10 @@ left-out = 有 {$amount} 条陈述未通过事件记录的核对，已略去。�
 same-fate = {$partition ->
     [null] {""}
    *[other] {$partition} 中
-    }共{$fate ->
+    }{$extent ->
+    [part] 因此
+   *[whole] 共
+    }{$fate ->
     [lost] 丢失 {records}
     [deleted] 删除 {records}
     [unreadable] 有 {records}未能读回
@@ -685,17 +688,24 @@ same-fate = {$partition ->
     [0] {""}
    *[other] （offset {$offsets}）
     }。
+same-harm = {$partition} 中一共{$fate ->
+    [lost] 丢失
+   *[other] 影响
+    } {records}{$record ->
+    [null] {""}
+   *[other] ，其中第一条是消息 {$record}
+    }。
 offsets = {$more ->
     [0] {$first}–{$last}
    *[other] 另外 {$more} 段
     }
 title =
-    .lost = 第一条丢失的消息
-    .deleted = 第一条被删除的消息
-    .unreadable = 第一条无法读回的消息
+    .lost = 一条丢失的消息
+    .deleted = 一条被删除的消息
+    .unreadable = 一条无法读回的消息
     .tombstone-missed = 错过的墓碑消息
     .aborted-read = 被读到的已中止消息
-    .sent-and-missing = 第一条缺失的消息
+    .sent-and-missing = 一条缺失的消息
     .duplicate = 重复写入的消息
     .nonmonotonic-poll = 重复读取的消息
     .nonmonotonic-send = 乱序写入的消息
