@@ -67,8 +67,10 @@ impl Played {
         }
     }
 
+    /// The first seed that has lost the median.
     pub(crate) fn losing_seed(&self) -> Option<u64> {
-        self.lost.iter().find(|(_, lost)| **lost > 0).map(|(seed, _)| *seed)
+        let median = self.lost()?;
+        self.lost.iter().find(|(_, lost)| **lost == median).map(|(seed, _)| *seed)
     }
 
     /// The median of its losses, in records.
