@@ -149,7 +149,6 @@ fn each_finding_shows_the_diagram_of_its_scenario() {
         BTreeSet::from_iter(files.filter_map(|it| Some(it.ok()?.strip_suffix(".md")?.into())));
     let is_finding = |name: &&String| {
         !["README", "unconfirmed"].iter().chain(&WITHOUT_DIAGRAM).any(|it| it == name)
-            && !name.ends_with("-report")
     };
     for name in names.iter().filter(is_finding) {
         let page = fs::read_to_string(folder.join(format!("{name}.md"))).unwrap();
