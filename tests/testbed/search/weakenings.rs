@@ -42,8 +42,6 @@ struct Weakening {
     /// Lines of `[tolerate]`.
     tolerate: &'static str,
     needs: Needs,
-    /// The services in which it was found at the first try, before any incident was changed for it.
-    first_try: usize,
 }
 
 /// What a service must have, so that the weakening is one.
@@ -69,16 +67,12 @@ const OUTAGE: &str = "write-outage = '< 2m'";
 const DELAY: &str = "processing-delay = '< 3m'";
 
 const fn weak(set: &'static str, limit: &'static str, tolerate: &'static str) -> Weakening {
-    Weakening { set, limit, context: "", tolerate, needs: Needs::Nothing, first_try: SERVICES }
+    Weakening { set, limit, context: "", tolerate, needs: Needs::Nothing }
 }
 
 impl Weakening {
     const fn with(self, context: &'static str) -> Weakening {
         Weakening { context, ..self }
-    }
-
-    const fn at_first(self, first_try: usize) -> Weakening {
-        Weakening { first_try, ..self }
     }
 
     const fn needs(self, needs: Needs) -> Weakening {
@@ -88,8 +82,8 @@ impl Weakening {
 
 static WEAKENINGS: [Weakening; 25] = [
     weak("acks=1", LOST, ZONE).with("enable.idempotence=false").needs(Needs::NoTransactions),
-    weak("min.insync.replicas=1", LOST, ZONE).at_first(0),
-    weak("unclean.leader.election.enable=true", LOST, "racks = 3\nkinds = ['crash']").at_first(0),
+    weak("min.insync.replicas=1", LOST, ZONE),
+    weak("unclean.leader.election.enable=true", LOST, "racks = 3\nkinds = ['crash']"),
     weak("producer.on-error=ignore", LOST, ZONE).needs(Needs::NoTransactions),
     weak("enable.idempotence=false", DUPLICATED, ZONE).needs(Needs::NoTransactions),
     weak("producer.on-error=resend", DUPLICATED, ZONE).needs(Needs::NoTransactions),
@@ -97,36 +91,28 @@ static WEAKENINGS: [Weakening; 25] = [
     weak("max.in.flight.requests.per.connection=5", "reordered = 0", ZONE)
         .with("enable.idempotence=false and max.in.flight.requests.per.connection=1")
         .needs(Needs::NoTransactions),
-    weak("isolation.level=read_uncommitted", "aborted-read = 0", ZONE)
-        .needs(Needs::Stage)
-        .at_first(1),
+    weak("isolation.level=read_uncommitted", "aborted-read = 0", ZONE).needs(Needs::Stage),
     weak("commit=before", SKIPPED, ZONE).needs(Needs::NoStage),
     weak("auto.offset.reset=latest", SKIPPED, ZONE),
     weak("retention.ms=60000", SKIPPED, ALL_MEMBERS).with("segment.ms=20000"),
     weak("delivery.timeout.ms=5000", "failed = 0", WHOLE_ZONE).with("request.timeout.ms=4000"),
     weak("replication-factor=2", OUTAGE, WHOLE_ZONE),
     weak("min.insync.replicas=3", OUTAGE, WHOLE_ZONE),
-    weak("controller-racks=[\"a\", \"a\", \"b\"]", OUTAGE, WHOLE_ZONE)
-        .needs(Needs::OwnControllers)
-        .at_first(3),
+    weak("controller-racks=[\"a\", \"a\", \"b\"]", OUTAGE, WHOLE_ZONE).needs(Needs::OwnControllers),
     weak("broker.session.timeout.ms=150000", OUTAGE, WHOLE_ZONE),
     weak("producer.request.timeout.ms=200000", OUTAGE, WHOLE_ZONE)
         .with("delivery.timeout.ms=400000"),
     weak("transaction.state.log.replication.factor=1", OUTAGE, WHOLE_ZONE)
         .with("transaction.state.log.min.isr=1")
-        .needs(Needs::Stage)
-        .at_first(3),
+        .needs(Needs::Stage),
     weak("offsets.topic.replication.factor=1", DELAY, WHOLE_ZONE),
     weak("session.timeout.ms=300000", DELAY, WHOLE_ZONE).needs(Needs::ClassicGroups),
-    weak("consumer.rack=a", DELAY, WHOLE_ZONE).at_first(3),
+    weak("consumer.rack=a", DELAY, WHOLE_ZONE),
     weak("processing=5s", DELAY, WHOLE_ZONE),
     weak("max.poll.interval.ms=1500", DELAY, WHOLE_ZONE)
         .with("processing=100ms and commit=after")
-        .needs(Needs::NoStage)
-        .at_first(1),
-    weak("transaction.timeout.ms=600000", "stall = '< 3m'", WHOLE_ZONE)
-        .needs(Needs::Stage)
-        .at_first(0),
+        .needs(Needs::NoStage),
+    weak("transaction.timeout.ms=600000", "stall = '< 3m'", WHOLE_ZONE).needs(Needs::Stage),
 ];
 
 impl Needs {
@@ -233,14 +219,13 @@ fn the_incidents_still_find_the_generated_weak_setups() {
 
     let mut rows = String::new();
     for (weakening, found) in weakenings.iter().zip(found.chunks(SERVICES)) {
-        let Weakening { set, limit, first_try, .. } = weakening;
+        let Weakening { set, limit, .. } = weakening;
         let now = found.iter().flatten().count();
         let when = found.iter().flatten().sorted().dedup().join("; ");
-        writeln!(rows, "| `{set}` | `{limit}` | {first_try} | {now} | {when} |").unwrap();
+        writeln!(rows, "| `{set}` | `{limit}` | {now} | {when} |").unwrap();
     }
     let total = found.iter().flatten().count();
-    let at_first: usize = weakenings.iter().map(|it| it.first_try).sum();
-    writeln!(rows, "| all | | {at_first} | {total} | |").unwrap();
+    writeln!(rows, "| all | | {total} | |").unwrap();
 
     println!("{rows}");
     if std::env::var_os("FAULTLINE_BLESS").is_some() && wanted.is_empty() {
@@ -549,7 +534,7 @@ fn a_weak_setup_gets_a_fix_that_passes_and_needs_each_of_its_settings() {
 
 /// Replaces the rows of the report's last table.
 fn write_into_report(rows: &str) {
-    const RULE: &str = "|---|---|---|---|---|\n";
+    const RULE: &str = "|---|---|---|---|\n";
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("reports/weak-setups.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, _) = text.rsplit_once(RULE).unwrap();
