@@ -7,13 +7,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::ensure;
-use faultline_run_report::page::quote;
-use faultline_scenario::{Command, Scenario, Variant};
-use indexmap::IndexSet;
+use anyhow::{Context as _, ensure};
+use faultline_scenario::escape::printable;
+use faultline_scenario::{Command, Scenario, Variant, Word};
+use indexmap::{IndexMap, IndexSet};
 use itertools::Itertools as _;
 
-use crate::{memory, tools};
+use crate::{inform, memory, tools};
 
 static ARE_COMMANDS_ALLOWED: AtomicBool = AtomicBool::new(false);
 
@@ -35,15 +35,18 @@ pub(crate) fn consent_option() -> &'static str {
 /// `faultline-tools`.
 ///
 /// # Errors
-/// A variant starts a program without the user's consent, or is far too large for this machine.
+/// A variant starts a program without the user's consent, lacks a secret, or is far too large for
+/// this machine.
 pub(crate) fn admit<'a>(
     variants: impl IntoIterator<Item = (&'a Scenario, &'a Variant)>,
 ) -> anyhow::Result<()> {
     let mut lines = IndexSet::new();
+    let mut with_commands = IndexMap::new();
     for (scenario, variant) in variants {
         memory::ensure_possible(scenario, variant)?;
         for command in variant.commands() {
             lines.insert(format!("{} would run\n{}", printable(&scenario.file), describe(command)));
+            with_commands.insert(&scenario.file, scenario);
         }
     }
     if lines.is_empty() {
@@ -59,7 +62,27 @@ pub(crate) fn admit<'a>(
     if !faultline_runner::commands::is_installed() {
         return Err(tools::hand_over());
     }
+
+    for scenario in with_commands.values() {
+        let complete = with_all_secrets(scenario)?;
+        // Two scenarios may give one name different values, and no search has two.
+        if with_commands.len() == 1 {
+            complete.secrets().share();
+        }
+    }
     Ok(())
+}
+
+/// Completes a saved scenario with the secrets that its file spells out, unless the environment has
+/// them. It needs the user's consent.
+pub(crate) fn with_all_secrets(scenario: &Scenario) -> anyhow::Result<Scenario> {
+    let file = printable(&scenario.file);
+    let of_file = scenario.secrets_of_file().with_context(|| format!("{file} cannot run"))?;
+    if !of_file.is_empty() {
+        let names = of_file.names().join(", ");
+        inform(&format!("note: {names} have the values that {file} has now."));
+    }
+    Ok(scenario.clone().with_secrets(&of_file))
 }
 
 /// Admits every variant of a scenario.
@@ -67,50 +90,28 @@ pub(crate) fn admit_whole(scenario: &Scenario) -> anyhow::Result<()> {
     admit(scenario.variants.iter().map(|variant| (scenario, variant)))
 }
 
-/// A line for each fact about a command. The values of variables may be secrets, so they are left
-/// out.
+/// A line for each fact about a command. It names every variable that the file would read.
 fn describe(command: &Command) -> String {
     let mut facts = vec![
-        ("command", command.words.iter().map(|word| quote(word)).join(" ")),
+        ("command", command.words.iter().map(Word::for_shell).join(" ")),
         ("directory", command.directory.clone()),
     ];
     if !command.environment.is_empty() {
         facts.push(("environment", command.environment.keys().join(", ")));
     }
 
+    let is_read = |name: &&str| command.secrets.names().all(|own| own != *name);
+    let read = command.variables().filter(is_read).sorted().dedup().join(", ");
     let optional = [
-        ("check", &command.check),
-        ("processed-file", &command.processed_file),
-        ("ca-file", &command.ca_file),
+        ("check", command.check.as_ref().map(Word::to_string)),
+        ("processed-file", command.processed_file.clone()),
+        ("ca-file", command.ca_file.clone()),
+        ("from your environment", if read.is_empty() { None } else { Some(read) }),
     ];
     for (key, value) in optional {
         if let Some(value) = value {
-            facts.push((key, value.clone()));
+            facts.push((key, value));
         }
     }
     facts.iter().map(|(key, value)| format!("  {key}: {}\n", printable(value))).collect()
-}
-
-/// Spells out the characters with which a text could hide a part of itself on a terminal.
-fn printable(text: &str) -> String {
-    let mut shown = String::new();
-    for letter in text.chars() {
-        if matches!(letter, '\'' | '"' | '\\') {
-            shown.push(letter);
-        } else {
-            shown.extend(letter.escape_debug());
-        }
-    }
-    shown
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_command_cannot_hide_on_a_terminal() {
-        let hidden = "rm 'é'\r\u{1b}[2K\u{202e}true";
-        assert_eq!(printable(hidden), r"rm 'é'\r\u{1b}[2K\u{202e}true");
-    }
 }

@@ -12,6 +12,7 @@ use faultline_checker::check::{
 };
 use faultline_protocol::topic_of;
 use faultline_run_report::{Look, SCHEMA, wrap};
+use faultline_scenario::escape::{printable, shell_word};
 use faultline_scenario::{FileKind, Source};
 use faultline_trace::history::{self, HistoryConfig, HistoryEvent, Joined, MicroOp};
 use faultline_world::name::Name;
@@ -294,9 +295,10 @@ fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
     for path in &args.histories {
         ensure!(
             !is_scenario(path),
-            "{0} is a scenario, not a history. To run it and check its expectations: faultline \
-             run {0}",
-            path.display()
+            "{} is a scenario, not a history. To run it and check its expectations: faultline \
+             run {}",
+            path.display(),
+            shell_word(&name(path))
         );
     }
 
@@ -359,7 +361,7 @@ fn json(outcome: &Outcome) -> String {
 }
 
 fn human(outcome: &Outcome, look: Look) -> String {
-    let mut text = format!("{}: {}\n", outcome.name, verdict(outcome, look));
+    let mut text = format!("{}: {}\n", printable(&outcome.name), verdict(outcome, look));
     if let Some(loss) = outcome.loss() {
         wrap(&mut text, &format!("{loss}: it gave the same offsets to other records."), "", look);
     }
@@ -383,7 +385,7 @@ fn human(outcome: &Outcome, look: Look) -> String {
 fn verdict(outcome: &Outcome, look: Look) -> String {
     match outcome.unmet.as_deref() {
         Some([]) => return look.paint("32", "every expectation holds"),
-        Some(unmet) => return look.paint("1;31", &unmet.join(", ")),
+        Some(unmet) => return look.paint("1;31", &printable(&unmet.join(", "))),
         None => {}
     }
 
@@ -413,8 +415,9 @@ fn write_anomaly(
     let reason = outcome.reason(name);
     let checked = format!(" ({})", reason.map_or_else(|| "not allowed".to_owned(), ruled));
     let checked = if outcome.unmet.is_none() { &checked } else { "" };
-    let _ = writeln!(text);
-    wrap(text, &format!("{}: {}{checked}", look.paint("1", name.name()), evidence.len()), "", look);
+    let mut heading = String::new();
+    wrap(&mut heading, &format!("{}: {}{checked}", name.name(), evidence.len()), "", look);
+    text.extend(["\n", &look.bold(name.name()), &heading[name.name().len()..]]);
 
     if let Some(metric) =
         faultline_scenario::METRICS.iter().find(|metric| metric.name == name.name())
@@ -473,7 +476,7 @@ fn write_group(text: &mut String, outcome: &Outcome, metrics: &GroupMetrics, loo
     let GroupMetrics {
         group, processed, reprocessed, written_twice, skipped, read_by_others, ..
     } = metrics;
-    let _ = writeln!(text, "\nGroup {group}");
+    let _ = writeln!(text, "\nGroup {}", printable(group));
     let _ =
         writeln!(text, "  processed {}, {reprocessed} of them more than once", records(*processed));
     if *written_twice > 0 {
@@ -490,8 +493,8 @@ fn write_group(text: &mut String, outcome: &Outcome, metrics: &GroupMetrics, loo
         if *skipped > 0 { ":" } else { "" }
     );
     for record in &metrics.first_skipped {
-        let _ =
-            writeln!(text, "    {} at offset {} of {}", record.value, record.offset, record.key);
+        let line = format!("{} at offset {} of {}", record.value, record.offset, record.key);
+        let _ = writeln!(text, "    {}", printable(&line));
     }
     if *skipped > metrics.first_skipped.len() as u64 {
         let _ = writeln!(text, "    … {} more", skipped - metrics.first_skipped.len() as u64);

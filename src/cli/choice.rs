@@ -3,7 +3,10 @@
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
 use faultline_run_report::set_options;
-use faultline_scenario::{Scenario, Source, Variant, with_overrides, without_ignored_keys};
+use faultline_scenario::escape::shell_word;
+use faultline_scenario::{
+    Scenario, Source, Variant, masked, separate, with_overrides, without_ignored_keys,
+};
 use itertools::Itertools as _;
 
 use crate::Exit;
@@ -30,20 +33,27 @@ pub fn read(source: &Source, set: &[String]) -> anyhow::Result<(String, Scenario
     change(source.text()?, scenario, set)
 }
 
-/// Applies the values of `--set` to a scenario and its text. The text loses the keys that the
-/// scenario ignores, because reports will store it.
+/// Applies the values of `--set` to a scenario and its text. The text loses its secrets and the
+/// keys that the scenario ignores, because reports and shards will store it.
 pub fn change(
     text: String,
     scenario: Scenario,
     set: &[String],
 ) -> anyhow::Result<(String, Scenario)> {
     if set.is_empty() {
-        return Ok((without_ignored_keys(&text), scenario));
+        return Ok((public(&text), scenario));
     }
 
-    let (text, scenario) = with_overrides(&scenario, &text, set)
-        .map_err(|why| anyhow!("{}{}: {why}", scenario.name, set_options(set)))?;
-    Ok((without_ignored_keys(&text), scenario))
+    let (text, scenario) = with_overrides(&scenario, &text, set).map_err(|why| {
+        let settings = set.iter().map(|setting| masked(setting)).collect_vec();
+        anyhow!("{}{}: {why}", scenario.name, set_options(&settings))
+    })?;
+    Ok((public(&text), scenario))
+}
+
+fn public(text: &str) -> String {
+    let (text, _) = separate(&without_ignored_keys(text), &[]);
+    text
 }
 
 impl Choice {
@@ -83,7 +93,7 @@ impl Choice {
         ensure!(
             chosen.len() == 1,
             "choose one run: --variant {}",
-            labels.format(", or --variant ")
+            labels.map(|label| shell_word(&label)).format(", or --variant ")
         );
         Ok(chosen[0])
     }
@@ -92,7 +102,7 @@ impl Choice {
     pub fn options(&self) -> String {
         let mut options = set_options(&self.set);
         if !self.variant.is_empty() {
-            options += &format!(" --variant {}", self.variant.join(","));
+            options += &format!(" --variant {}", shell_word(&self.variant.join(",")));
         }
         if let Some(seed) = self.seed {
             options += &format!(" --seed {seed}");

@@ -395,7 +395,10 @@ fn schema() -> anyhow::Result<Exit> {
 }
 
 /// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
+///
+/// Like [`inform`], it spells out control characters. JSON reads that spelling as the same string.
 pub fn print(text: &str) -> io::Result<()> {
+    let text = stdout_look().guard(text);
     let write = || {
         let mut out = io::stdout().lock();
         out.write_all(text.as_bytes()).and_then(|()| out.flush())
@@ -413,6 +416,7 @@ pub fn to_json(value: &impl serde::Serialize) -> serde_json::Result<String> {
 
 /// Prints a line on stderr. If stderr is closed, that cannot be reported anywhere.
 pub fn inform(line: &str) {
+    let line = stderr_look().guard(line);
     let _ = pool::above_bars(|| writeln!(io::stderr(), "{line}"));
 }
 

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::bail;
 use clap::Args;
 use faultline_checker::RunOutcome;
+use faultline_scenario::escape::printable;
 use faultline_world::Time;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -75,7 +76,7 @@ pub fn stop() {
 pub fn of_run(heading: impl FnOnce() -> String, run: impl FnOnce() -> RunOutcome) -> RunOutcome {
     let (outcome, lines) = captured(run);
     if let Some(lines) = lines {
-        let mut text = format!("==> {} <==\n", heading());
+        let mut text = format!("==> {} <==\n", printable(&heading()));
         for (at, line) in lines {
             let sign = if at < outcome.started_at { "-" } else { "" };
             let distance = Time::from_nanos(at.as_nanos().abs_diff(outcome.started_at.as_nanos()));
@@ -227,7 +228,7 @@ impl Visit for Fields {
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         // Clients choose names, and must not be able to forge a line or to control the terminal.
-        let value = format!("{value:?}").replace(char::is_control, " ");
+        let value = printable(&format!("{value:?}")).into_owned();
         match field.name() {
             "machine" => self.machine = value,
             "message" => self.message = value,

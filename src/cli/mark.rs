@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use faultline_run_report::SCHEMA;
 use faultline_run_report::Text;
+use faultline_scenario::escape::csv_row;
 use faultline_teach::homework::{self, Grade, Homework, Mark};
 use serde::Serialize;
 
@@ -131,7 +132,8 @@ fn csv(homework: &Homework, rows: &[Row]) -> String {
     let names: Vec<&str> = homework.choices.iter().map(|choice| choice.name.as_str()).collect();
     let line = |file: &str, result: &str, values: &[&str], reason: &str| {
         let cells = [&[file, result], values, &[reason]].concat();
-        cells.into_iter().map(cell).collect::<Vec<_>>().join(",") + "\n"
+        let shortened = |cell: &str| String::from_iter(cell.chars().take(CELL_CHARS_MAX));
+        csv_row(cells.into_iter().map(shortened)) + "\n"
     };
 
     let mut text = line("file", "result", &names, "reason");
@@ -142,16 +144,4 @@ fn csv(homework: &Homework, rows: &[Row]) -> String {
         text += &line(file, &mark.result.to_string(), &values, reason);
     }
     text
-}
-
-/// Quotes a cell (RFC 4180), so that it can neither forge a row nor become a formula. Some
-/// spreadsheets also split lines at semicolons.
-fn cell(text: &str) -> String {
-    let harmless =
-        |c: char| if c.is_control() || c == ';' { char::REPLACEMENT_CHARACTER } else { c };
-    let mut text: String = text.chars().take(CELL_CHARS_MAX).map(harmless).collect();
-    if text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) {
-        text.insert(0, '\'');
-    }
-    if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
 }

@@ -23,6 +23,7 @@ use faultline_runner::interrupt::catch;
 use faultline_runner::pool::{for_each, lock};
 use faultline_runner::results::Reference;
 use faultline_runner::run::{RunOptions, records_of, run_one, scheduled_length};
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{SavedScenario, Scenario, ScenarioError, Shipped};
 use itertools::Itertools as _;
 use tracing::level_filters::LevelFilter;
@@ -735,7 +736,7 @@ fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
         (None, 1) => Text::verbatim("that of each scenario"),
         (None, seeds) => Text::verbatim(format!("{seeds} seeds, from that of each scenario on")),
     };
-    let paths = args.paths.iter().map(|path| path.display()).join(" ");
+    let paths = args.paths.iter().map(|path| shell_word(&path.to_string_lossy())).join(" ");
     let options = format!("{}{}", consent_option(), args.choice.options());
     let command = format!("faultline run {paths}{options} --seeds {}", args.seeds);
 

@@ -8,7 +8,6 @@ use clap::Args;
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
 use faultline_fuzz::single;
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::run_command;
 use faultline_run_report::{CheckedRun, Expectations, SCHEMA, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped, parse_duration};
@@ -120,7 +119,7 @@ fn summary(shrunk: &Shrunk, out: &str) -> anyhow::Result<(String, String)> {
         text,
         "  shrunk from {faults_before} to {faults_after} faults in {runs} runs, {seconds:.1} s"
     )?;
-    let command = run_command(out, shrunk.scenario.has_commands());
+    let command = shrunk.scenario.needs().run_command(out);
     writeln!(text, "  certificate {certificate}\n  {command}")?;
     Ok((text, json))
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use faultline_fuzz::conditions::Changes;
-use faultline_run_report::page::run_command;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{ScenarioError, Variant, Workload, with_overrides};
 
@@ -131,6 +130,7 @@ impl Scenario {
         inner.seed = self.inner.seed;
         // A command that named the file would lack this setting.
         inner.file.clear();
+        let inner = inner.with_secrets(&self.inner.secrets());
         Ok(Scenario { inner, text: Some(text.into()), ..*self })
     }
 
@@ -246,7 +246,7 @@ impl fmt::Debug for Scenario {
             return writeln!(f, "\n# Reproduce: {test}.program(…).verify(…).run_once().check()");
         }
 
-        let command = run_command(&file.display().to_string(), self.inner.has_commands());
+        let command = self.inner.needs().run_command(&file.display().to_string());
         writeln!(f, "\n# Reproduce: {command}")
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use faultline_checker::RunOutcome;
+use faultline_scenario::escape::csv_row;
 use faultline_trace::TraceKind;
 use faultline_trace::outcome::End;
 use faultline_world::Time;
@@ -43,7 +44,9 @@ pub fn records(outcome: &RunOutcome) -> String {
             .to_owned();
     for event in trace.iter() {
         let TraceKind::Sent { partition, value } = &event.what else { continue };
-        let _ = write!(text, "{partition},{value},{},{},", event.machine, seconds(event.at));
+        text +=
+            &csv_row([partition.as_str(), &value.to_string(), &event.machine, &seconds(event.at)]);
+        text.push(',');
 
         // Without a complete final read, nobody knows whether the record is in the log.
         let is_there = if outcome.end == End::Complete {
@@ -55,20 +58,16 @@ pub fn records(outcome: &RunOutcome) -> String {
         let _ = match ended.get(&(&**partition, *value)) {
             Some(Ended { at, outcome, offset, error }) => {
                 let offset = offset.map_or_else(String::new, |offset| offset.to_string());
-                write!(text, "{outcome},{},{offset},{is_there},{}\r\n", seconds(*at), quoted(error))
+                write!(
+                    text,
+                    "{}\r\n",
+                    csv_row([*outcome, &seconds(*at), &offset, &is_there, error])
+                )
             }
             None => write!(text, "unknown,,,{is_there},\r\n"),
         };
     }
     text
-}
-
-fn quoted(text: &str) -> String {
-    if text.contains([',', '"', '\n']) {
-        format!("\"{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
-    }
 }
 
 #[cfg(test)]

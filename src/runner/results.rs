@@ -356,7 +356,7 @@ fn without_input(calm: &Scenario, service: &Service<'_>, first: &RunOutcome) -> 
             if let Role::Command { command, .. } = &mut workload.role
                 && source.machines.contains(&workload.name.as_str())
             {
-                command.words = vec!["true".to_owned()];
+                command.words = vec!["true".into()];
             }
         }
     }

@@ -5,29 +5,35 @@ use std::path::Path;
 
 use super::diagnostics::Diagnostics;
 use super::draft::Draft;
-use super::table::{Section, scalar};
+use super::secret::{Secrets, Word};
+use super::table::Section;
 use super::{Role, Scenario, Variant, Workload};
+
+/// How a file names a variable of the environment.
+const VARIABLE: &str = "`{ env = \"NAME\" }`";
 
 /// The program of a workload, and how it says what it has processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Command {
     /// The program and its arguments.
-    pub words: Vec<String>,
+    pub words: Vec<Word>,
     /// An absolute path, so that a shrunk scenario can be saved anywhere.
     pub directory: String,
-    pub environment: BTreeMap<String, String>,
+    pub environment: BTreeMap<String, Word>,
     /// The text of the line that reports a processed record, with placeholders such as `{offset}`.
     pub processed: Option<String>,
     /// The file that has these lines, if they are not in the output.
     pub processed_file: Option<String>,
     /// A shell command that prints the program's result at the end of a run.
-    pub check: Option<String>,
+    pub check: Option<Word>,
     /// The users that the brokers know, with their passwords. Without any, they accept everybody.
-    pub logins: BTreeMap<String, String>,
+    pub logins: BTreeMap<String, Word>,
     /// A file in which the program finds the run's certificate authority, in place of its own.
     pub ca_file: Option<String>,
     /// It is no periodic job, so nothing starts it again after it has ended with 0.
     pub keeps_running: bool,
+    /// The values that its scenario spells out. No file gets them.
+    pub secrets: Secrets,
 }
 
 /// The machines that run the same command on the same topic. They share the work, as the members of
@@ -123,10 +129,8 @@ pub fn is_changelog_topic(topic: &str) -> bool {
 pub fn name_of_command(words: &[String]) -> String {
     const SCRIPTS: [&str; 9] = [".py", ".js", ".mjs", ".ts", ".jar", ".java", ".go", ".rb", ".sh"];
 
-    if let [shell, option, line, ..] = words
-        && ["sh", "bash", "dash", "zsh"].iter().any(|name| Path::new(shell).ends_with(name))
-        && option.starts_with('-')
-        && option.ends_with('c')
+    if let [_, _, line, ..] = words
+        && is_shell_line(&words[..2])
     {
         return name_of_command(&last_command(line));
     }
@@ -137,6 +141,14 @@ pub fn name_of_command(words: &[String]) -> String {
     let is_plain = !stem.is_empty()
         && stem.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
     if is_plain && !is_reserved(stem) { stem.to_owned() } else { "application".to_owned() }
+}
+
+/// Whether the word after these is a line for a shell, as after `sh -c`.
+pub(super) fn is_shell_line(before: &[String]) -> bool {
+    let [.., shell, option] = before else { return false };
+    ["sh", "bash", "dash", "zsh"].iter().any(|name| Path::new(shell).ends_with(name))
+        && option.starts_with('-')
+        && option.ends_with('c')
 }
 
 /// Returns the words of the last command in a shell line, without `exec` and variable assignments.
@@ -165,7 +177,8 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Option<(String, Command)> {
     let command = launch(section, "[\"python\", \"billing.py\"]", diagnostics)?;
-    let name = program.map_or_else(|| name_of_command(&command.words), str::to_owned);
+    let words = Vec::from_iter(command.words.iter().map(Word::to_string));
+    let name = program.map_or_else(|| name_of_command(&words), str::to_owned);
     let span = section.span_of("command");
 
     if draft.workload(&name).is_some() {
@@ -202,10 +215,11 @@ pub(super) fn read(
             .help("an empty one is enough");
     }
 
+    let check = section.typed("check", "a string", Word::read, diagnostics);
     let command = Command {
         processed: processed.map(|text| text.value),
         processed_file,
-        check: section.text("check", diagnostics).map(|text| text.value),
+        check: check.map(|check| check.value),
         logins: pairs(section, "logins", "a password", diagnostics),
         ca_file: ca_file.map(|text| text.value),
         keeps_running: section.boolean("keeps-running", diagnostics).is_some_and(|flag| flag.value),
@@ -241,11 +255,11 @@ pub(super) fn launch(
     }
 
     let words = section.array("command", "a list of strings", diagnostics)?;
-    let words: Option<Vec<String>> = words.into_iter().map(scalar).collect();
+    let words: Option<Vec<Word>> = words.into_iter().map(Word::read).collect();
     let Some(words) = words.filter(|words| !words.is_empty()) else {
         diagnostics
             .add(&section.span_of("command"), "a command is a program and its arguments")
-            .help(help);
+            .help(format!("{help}. A word may also be {VARIABLE}"));
         return None;
     };
 
@@ -266,14 +280,23 @@ fn pairs(
     key: &'static str,
     what: &str,
     diagnostics: &mut Diagnostics,
-) -> BTreeMap<String, String> {
+) -> BTreeMap<String, Word> {
     let mut pairs = BTreeMap::new();
     let Some(table) = section.table(key, key, diagnostics) else { return pairs };
     for entry in table.entries() {
-        if let Some(value) = entry.item.as_value().and_then(scalar) {
-            pairs.insert(entry.key.value, value);
+        // `A.env = "B"` is TOML for `A = { env = "B" }`.
+        let (name, word) = match entry.key.value.strip_suffix(".env") {
+            Some(name) if !table.has(&entry.key.value) => {
+                (name, entry.item.as_str().and_then(Word::variable))
+            }
+            _ => (entry.key.value.as_str(), entry.item.as_value().and_then(Word::read)),
+        };
+
+        if let Some(word) = word {
+            pairs.insert(name.to_owned(), word);
         } else {
-            diagnostics.add(&entry.value_span(), format!("{what} is a string or a number"));
+            let message = format!("{what} is a string, a number or {VARIABLE}");
+            diagnostics.add(&entry.value_span(), message);
         }
     }
     pairs

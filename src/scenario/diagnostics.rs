@@ -8,6 +8,8 @@ use itertools::Itertools as _;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use serde::Serialize;
 
+use crate::secret::masked;
+
 /// One error in a scenario file, with its place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[error("{message}")]
@@ -179,7 +181,7 @@ impl Diagnostics {
     }
 
     /// Sorts the diagnostics by place and removes duplicates, because several variants can report
-    /// the same one.
+    /// the same one. The error quotes the text without its secrets.
     pub(super) fn into_error(mut self, file: &str, text: &str) -> ScenarioError {
         let start = |found: &Diagnostic| found.span.as_ref().map_or(0, |span| span.start);
         self.found.sort_by_key(start);
@@ -195,7 +197,7 @@ impl Diagnostics {
             }
         }
 
-        let source_code = NamedSource::new(file, text.to_owned());
+        let source_code = NamedSource::new(file, masked(text));
         ScenarioError { file: file.to_owned(), diagnostics, source_code }
     }
 }

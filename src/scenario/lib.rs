@@ -31,6 +31,7 @@ mod diagnostics;
 mod draft;
 pub mod edit;
 mod edited_axes;
+pub mod escape;
 mod expect;
 mod expression;
 mod faults;
@@ -49,6 +50,7 @@ mod render;
 mod resolve;
 mod saved;
 mod schema;
+mod secret;
 pub mod settings;
 mod share;
 mod shipped;
@@ -84,6 +86,7 @@ pub use reduction::Reduction;
 pub use render::{expect_table, fault_table, format_duration, render};
 pub use saved::SavedScenario;
 pub use schema::schema;
+pub use secret::{Needs, Secrets, Unset, Word, masked, separate};
 pub use share::{SHARE_KEYS, ShareKey, Sharing};
 pub use shipped::{Shipped, ShippedScenario, Source, UnknownName};
 use table::Section;
@@ -100,9 +103,9 @@ pub use workload::{Role, Workload, producer_entries};
 pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
     let file = path.display().to_string();
     let text = read_text(path).map_err(|error| ScenarioError::unreadable(&file, &error))?;
-    let name =
-        path.file_stem().map_or_else(|| file.clone(), |stem| stem.to_string_lossy().into_owned());
-    parse(&name, &file, &text)
+    let stem = path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy();
+    // Reports are saved under this name.
+    parse(&escape::file_name(&stem), &file, &text)
 }
 
 /// Reads the text of a scenario, a lesson or a homework.
@@ -153,6 +156,20 @@ struct Origin<'a> {
 }
 
 fn parse_from(origin: Origin<'_>, text: &str) -> Result<Scenario, ScenarioError> {
+    // An error has the places of the user's own text.
+    let scenario = parse_as_written(origin, text)?;
+    if !scenario.has_commands() {
+        return Ok(scenario);
+    }
+
+    let (public, secrets) = separate(text, &[]);
+    if secrets.is_empty() {
+        return Ok(scenario);
+    }
+    Ok(parse_as_written(origin, &public)?.with_secrets(&secrets))
+}
+
+fn parse_as_written(origin: Origin<'_>, text: &str) -> Result<Scenario, ScenarioError> {
     let document = parse_toml(origin.file, text)?;
     let root = root_of(&document, text);
 

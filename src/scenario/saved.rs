@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use toml_edit::visit::{Visit, visit_table_like_kv};
 use toml_edit::{DocumentMut, Item};
 
-use crate::{Command, Origin, Role, Scenario, ScenarioError, Variant, load, parse_from, render};
+use crate::escape::file_name;
+use crate::secret::commands_of;
+use crate::{Origin, Scenario, ScenarioError, load, parse_from, render};
 
 /// A scenario that needs no other file, except a user's program. It has no secret.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -17,8 +19,8 @@ pub struct SavedScenario {
     pub file: String,
     /// The scenario as TOML, with the changes of `--set`.
     pub text: String,
-    /// The variables and the logins of its commands. Their values may be secrets, so the text
-    /// lacks them.
+    /// Only an earlier release has written this. Its text lacks all variables and logins, and these
+    /// are their names.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub withheld: BTreeSet<String>,
 }
@@ -40,24 +42,22 @@ impl SavedScenario {
 
     /// Writes the scenario again. Of a properties file, the text gets only the simulated settings.
     pub fn rendered(scenario: &Scenario) -> SavedScenario {
-        let mut public = scenario.clone();
-        let mut withheld = BTreeSet::new();
-        for (_, command) in public.variants.iter_mut().flat_map(commands_of) {
-            withheld.extend(std::mem::take(&mut command.environment).into_keys());
-            withheld.extend(std::mem::take(&mut command.logins).into_keys());
+        SavedScenario {
+            name: scenario.name.clone(),
+            file: scenario.file.clone(),
+            text: render(scenario, &[]),
+            withheld: BTreeSet::new(),
         }
-
-        let text = render(&public, &[]);
-        SavedScenario { name: public.name, file: public.file, text, withheld }
     }
 
     /// Reads the scenario, and looks at no path that it names, because a report may be a
-    /// stranger's. Its commands lack all that was withheld.
+    /// stranger's. Its commands have only the names of their secrets.
     ///
     /// # Errors
     /// This version rejects the text.
     pub fn parse(&self) -> Result<Scenario, ScenarioError> {
-        let origin = Origin { name: &self.name, file: &self.file, may_open_files: false };
+        let name = file_name(&self.name);
+        let origin = Origin { name: &name, file: &self.file, may_open_files: false };
         parse_from(origin, &self.text)
     }
 
@@ -71,6 +71,7 @@ impl SavedScenario {
         }
         let Ok(mut current) = load(Path::new(&self.file)) else { return missing };
 
+        *scenario = scenario.clone().with_secrets(&current.secrets());
         let of_file = commands_of(&mut current.variants[0]);
         for (machine, command) in scenario.variants.iter_mut().flat_map(commands_of) {
             let Some((_, known)) = of_file.iter().find(|(other, _)| *other == machine) else {
@@ -86,21 +87,6 @@ impl SavedScenario {
         }
         missing
     }
-}
-
-/// Each command with the name of its workload. That of a mirror has none.
-fn commands_of(variant: &mut Variant) -> Vec<(Option<String>, &mut Command)> {
-    let mut commands = Vec::new();
-    for workload in &mut variant.workloads {
-        if let Role::Command { command, .. } | Role::Companion { command } = &mut workload.role {
-            commands.push((Some(workload.name.clone()), command));
-        }
-    }
-
-    if let Some(command) = variant.mirror.as_mut().and_then(|mirror| mirror.command.as_mut()) {
-        commands.push((None, command));
-    }
-    commands
 }
 
 /// Whether any table has the key `properties`, or the matrix has such an axis.

@@ -38,6 +38,27 @@ pub(super) fn named(definition: &str) -> Value {
     json!({"$ref": format!("#/$defs/{definition}")})
 }
 
+/// A text of a command, in which variables may stand for secrets.
+pub(crate) fn word() -> Value {
+    let variable = json!({
+        "type": "object",
+        "properties": {"env": {"type": "string", "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"}},
+        "required": ["env"],
+        "additionalProperties": false,
+    });
+    let text = json!({"type": ["string", "number", "boolean"]});
+    let parts = json!({"type": "array", "items": {"anyOf": [text, variable]}, "minItems": 1});
+    json!({"anyOf": [text, variable, parts]})
+}
+
+pub(crate) fn command() -> Value {
+    json!({"type": "array", "items": word(), "minItems": 1})
+}
+
+pub(crate) fn words() -> Value {
+    json!({"type": "object", "additionalProperties": word()})
+}
+
 /// Returns the patterns of the strings that [`Form::Named`] refers to.
 fn definitions() -> Value {
     let number = r"[0-9]+(\.[0-9]+)?";

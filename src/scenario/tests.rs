@@ -651,7 +651,7 @@ fn a_command_is_named_after_its_script_and_is_rendered_with_all_its_keys() {
     let scenario = read(&["duration = \"5s\"\n", TOPIC, command]);
     let workloads = &scenario.variants[0].workloads;
     assert_eq!(workloads[0].name, "billing");
-    assert_eq!(workloads[0].command().unwrap().environment["MODE"], "2");
+    assert_eq!(workloads[0].command().unwrap().environment["MODE"], "2".into());
     let again = read(&[&render(&scenario, &[])]);
     assert_eq!(&again.variants[0].workloads, workloads);
 }

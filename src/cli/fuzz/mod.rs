@@ -430,7 +430,7 @@ fn own_cluster(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result
     };
     choice.variants(&whole)?;
     let scenario = own.scenario()?;
-    super::admission::admit_whole(&scenario)?;
+    super::admission::admit(choice.of(&whole))?;
     if scenario.variants.iter().any(|variant| variant.topics.is_empty()) {
         bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file);
     }

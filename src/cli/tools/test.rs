@@ -58,12 +58,12 @@ pub struct TestArgs {
         value_parser = clap::value_parser!(u16).range(1..=100)
     )]
     pub partitions: u16,
-    /// A variable for all commands. Without a value it is inherited. It is saved in the scenario
-    /// files.
+    /// A variable for all commands. Without a value it is inherited. Of an inherited or a secret
+    /// one, the scenario files have only the name.
     #[arg(long, value_name = "KEY=VALUE", value_parser = variable)]
-    pub env: Vec<(String, String)>,
-    /// A SASL login that the brokers know. It is saved in the scenario files [default: any with
-    /// PLAIN. For SCRAM, a password in --env or among the arguments]
+    pub env: Vec<Variable>,
+    /// A SASL login that the brokers know. Its password is not saved [default: any with PLAIN. For
+    /// SCRAM, a password in --env or among the arguments]
     #[arg(long, value_name = "USER:PASSWORD", value_parser = login)]
     pub login: Vec<(String, String)>,
     /// The program's own PEM file of certificate authorities. Runs put the brokers' CA there.
@@ -116,6 +116,14 @@ pub struct TestArgs {
     pub command: Vec<String>,
 }
 
+/// A value of `--env`.
+#[derive(Clone, Debug)]
+pub struct Variable {
+    pub name: String,
+    pub value: String,
+    pub is_inherited: bool,
+}
+
 /// Send the lines of a file to the brokers in BOOTSTRAP_SERVERS, for `faultline test --input`.
 #[derive(Args, Debug)]
 pub struct FeedArgs {
@@ -140,13 +148,12 @@ fn companion(text: &str) -> anyhow::Result<(String, String)> {
     Ok((name.to_owned(), command.to_owned()))
 }
 
-fn variable(text: &str) -> anyhow::Result<(String, String)> {
-    Ok(match text.split_once('=') {
-        Some((key, value)) => (key.to_owned(), value.to_owned()),
-        None => (
-            text.to_owned(),
-            std::env::var(text)
-                .context("expected KEY=VALUE, or the name of a variable that is set")?,
-        ),
-    })
+fn variable(text: &str) -> anyhow::Result<Variable> {
+    if let Some((name, value)) = text.split_once('=') {
+        return Ok(Variable { name: name.into(), value: value.into(), is_inherited: false });
+    }
+
+    let value = std::env::var(text).ok();
+    let value = value.context("expected KEY=VALUE, or the name of a variable that is set")?;
+    Ok(Variable { name: text.into(), value, is_inherited: true })
 }

@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use faultline_scenario::escape::file_name;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The name of the list in each directory.
@@ -45,8 +46,18 @@ impl OutputFolder {
         &self.path
     }
 
+    /// The path of a file in this folder. A name may come from a stranger's file, so it cannot lead
+    /// out of the folder.
     pub fn path_of(&self, name: impl AsRef<Path>) -> PathBuf {
-        self.path.join(name)
+        if *self == OutputFolder::current() {
+            return name.as_ref().to_owned();
+        }
+
+        let mut path = self.path.clone();
+        for step in name.as_ref() {
+            path.push(file_name(&step.to_string_lossy()));
+        }
+        path
     }
 
     pub fn subfolder(&self, name: impl AsRef<Path>) -> OutputFolder {
@@ -372,6 +383,13 @@ mod tests {
         assert!(!folder.path_of("a").exists());
         assert_eq!(fs::read_dir(folder.path_of("b")).unwrap().count(), 1);
         assert_eq!(read(&folder, "b/theirs").unwrap(), "2");
+    }
+
+    #[test]
+    fn a_name_cannot_leave_the_folder() {
+        let (_directory, folder) = folder();
+        assert_eq!(folder.write("../a", "1").unwrap(), folder.path().join("__/a"));
+        assert_eq!(folder.subfolder("/a").path(), folder.path().join("_/a"));
     }
 
     #[test]

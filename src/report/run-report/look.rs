@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use faultline_scenario::escape::{printable, printable_lines};
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::Language;
@@ -25,11 +26,24 @@ impl Look {
 
     /// Applies an ANSI style, such as `1;31` for bold red, if colours are on.
     pub fn paint(self, code: &str, text: &str) -> String {
-        if self.color && !code.is_empty() {
-            format!("\x1b[{code}m{text}\x1b[0m")
-        } else {
-            text.to_owned()
+        let text = printable_lines(text);
+        if self.color && !code.is_empty() { format!("\x1b[{code}m{text}\x1b[0m") } else { text }
+    }
+
+    /// Spells out each control character in a finished text, except its layout and its colours.
+    pub fn guard(self, text: &str) -> String {
+        if !self.color {
+            return printable_lines(text);
         }
+
+        let mut pieces = text.split("\x1b[");
+        let mut guarded = printable_lines(pieces.next().unwrap_or_default());
+        for piece in pieces {
+            let rest = piece.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+            guarded += if rest.starts_with('m') { "\x1b[" } else { r"\u001b[" };
+            guarded += &printable_lines(piece);
+        }
+        guarded
     }
 
     pub fn bold(self, text: &str) -> String {
@@ -55,13 +69,13 @@ pub(crate) fn wrap_at(text: &mut String, prose: &str, lead: &str, width: usize) 
     let indent = " ".repeat(lead.width());
     let mut line = lead.to_owned();
     let mut is_empty = true;
-    let mut words = prose.split_whitespace().peekable();
+    let mut words = prose.split_whitespace().map(printable).peekable();
 
     while let Some(word) = words.next() {
         // A number stays with its unit.
         let unit =
             words.next_if(|next| matches!(next.trim_end_matches([',', '.', ')']), "s" | "ms"));
-        let mut word = unit.map_or_else(|| word.to_owned(), |unit| format!("{word} {unit}"));
+        let mut word = unit.map_or_else(|| word.to_string(), |unit| format!("{word} {unit}"));
 
         // A command stays in one line, so that it can be copied.
         while word.starts_with("`faultline")

@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use faultline_scenario::escape;
+
 use crate::{Answer, CheckedRun, Language, Look};
 
 /// GitHub shows a block of this width without scrolling.
@@ -16,7 +18,8 @@ pub fn markdown(runs: &[CheckedRun]) -> String {
         let answer = Answer::of(scenario, Language::English).text(Look::plain(WIDTH));
 
         let gap = if text.is_empty() { "" } else { "\n" };
-        let _ = writeln!(text, "{gap}### {name}\n\n{title}\n\n```text\n{answer}```");
+        let [name, title] = [name, title].map(|words| escape::markdown(words));
+        let _ = writeln!(text, "{gap}### {name}\n\n{title}\n\n{}", escape::markdown_block(&answer));
     }
     text
 }

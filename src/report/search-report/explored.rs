@@ -6,7 +6,6 @@ use std::path::Path;
 use faultline_explore::{Explored, Witness};
 use faultline_run_report::files::{self, Keep, Kept};
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::run_command;
 use faultline_run_report::{Look, wrap};
 use faultline_scenario::SavedScenario;
 use itertools::Itertools as _;
@@ -22,8 +21,8 @@ pub fn text(explored: &Explored, look: Look) -> String {
         for (_, line) in &witness.faults {
             wrap(&mut text, line, "  - ", look);
         }
-        let has_commands = witness.parsed().is_ok_and(|scenario| scenario.has_commands());
-        text += &format!("    {}\n", run_command(&witness.file, has_commands));
+        let needs = witness.parsed().map(|scenario| scenario.needs()).unwrap_or_default();
+        text += &format!("    {}\n", needs.run_command(&witness.file));
     }
     text
 }

@@ -177,18 +177,13 @@ keys! {
     "properties": Text, Means("none"), like "mm2.properties";
     /// the real MirrorMaker and its arguments. It runs on simulated time, in place of the simulated
     /// mirror
-    "command": Custom(|| json!({
-        "type": "array",
-        "items": {"type": "string"},
-        "minItems": 1,
-    })), Means("none")
-        => |mirror| mirror.command.as_ref()?.words;
+    "command": Custom(schema::command), Means("none") => |mirror| mirror.command.as_ref()?.words;
     /// the directory that it runs in, relative to the scenario file
     "directory": Text, Means("that of the scenario file")
         => |mirror| mirror.command.as_ref()?.directory;
     /// variables in addition to `MM2_PROPERTIES`, `SOURCE_BOOTSTRAP_SERVERS` and
     /// `TARGET_BOOTSTRAP_SERVERS`
-    "environment": Custom(|| json!({"type": "object"})), Means("none")
+    "environment": Custom(schema::words), Means("none")
         => |mirror| mirror.command.as_ref()?.environment;
 }
 

@@ -284,19 +284,15 @@ keys! {
     "program": Text, Means("none"), like "invoices" => |client| client.workload.program();
     /// a program and its arguments. It runs unmodified on simulated time
     /// ([your-program.md](../guides/your-program.md)), and only with `--allow-commands`. `program`
-    /// names its machine
-    "command" for Commands: Custom(|| json!({
-        "type": "array",
-        "items": {"type": "string"},
-        "minItems": 1,
-    })),
-        Means("none") => |client| client.workload.command()?.words;
+    /// names its machine. A word may be `{ env = "NAME" }`, for a [secret](programs.md#secrets)
+    "command" for Commands: Custom(schema::command), Means("none")
+        => |client| client.workload.command()?.words;
     /// the directory that it runs in, relative to the scenario file. Its changes to files last for
     /// one run
     "directory" for Commands: Text, Means("that of the scenario file")
         => |client| client.workload.command()?.directory;
-    /// variables in addition to `BOOTSTRAP_SERVERS`
-    "environment" for Commands: Custom(|| json!({"type": "object"})), Means("none")
+    /// variables in addition to `BOOTSTRAP_SERVERS`. A value may be `{ env = "NAME" }`
+    "environment" for Commands: Custom(schema::words), Means("none")
         => |client| client.workload.command()?.environment;
     /// the text that it prints for each processed record of `topic`, with `{value}` or `{offset}`.
     /// It may also have `{partition}`, and `{}` for any text
@@ -307,14 +303,15 @@ keys! {
         => |client| client.workload.command()?.processed_file;
     /// a shell command that prints its result at the end. The run fails unless it prints the same
     /// as without faults
-    "check" for Commands: Text, Means("none"), like "sort billed.txt"
+    "check" for Commands: Custom(schema::word), Means("none"), like "sort billed.txt"
         => |client| client.workload.command()?.check;
     /// it is a service, which nothing starts again if it ends with 0. Otherwise it is a periodic
     /// job, which runs again if it has left work
     "keeps-running" for Commands: Bool, Is("false"), like true
         => |client| client.workload.command()?.keeps_running;
-    /// users and their passwords, which the brokers check if it logs in with SASL
-    "logins" for Commands: Custom(|| json!({"type": "object"})), Means("any user")
+    /// users and their passwords, which the brokers check if it logs in with SASL. A password may
+    /// be `{ env = "NAME" }`
+    "logins" for Commands: Custom(schema::words), Means("any user")
         => |client| client.workload.command()?.logins;
     /// a PEM file with the certificate authorities that it trusts. In the run, that file has the
     /// brokers' authority

@@ -7,8 +7,8 @@ use faultline_world::sim::{Latency, Ppm, Survival};
 use itertools::Itertools as _;
 
 use super::quantity;
-use crate::Target;
 use crate::disk::survival_text;
+use crate::{Target, Word};
 
 /// A value that a key of the catalogue can have.
 pub(crate) trait ToToml {
@@ -34,6 +34,7 @@ to_toml! {
     bool, u8, i16, i32, u32, i64, u64, usize, f64 => |value| value.to_string();
     str, String => |text| quoted(text);
     Target => |value| quoted(&value.to_string());
+    Word => |word| word.toml().to_string();
     Verbatim => |toml| toml.0.clone();
     Duration => |duration| quoted(&quantity::format_duration(*duration));
     Latency => |latency| quoted(&quantity::latency(*latency));
@@ -62,15 +63,23 @@ impl<T: ToToml> ToToml for Vec<T> {
     }
 }
 
-/// Kafka's properties are an inline table, which is omitted if it is empty.
+/// Kafka's properties are an inline table.
 impl<K: AsRef<str>> ToToml for BTreeMap<K, String> {
     fn to_toml(&self) -> Option<String> {
-        let pairs: Vec<String> = self
-            .iter()
-            .map(|(key, value)| format!("{} = {}", quoted(key.as_ref()), scalar(value)))
-            .collect();
-        Some(format!("{{ {} }}", non_empty(&pairs)?.join(", ")))
+        inline_table(self.iter().map(|(key, value)| (key.as_ref(), scalar(value))))
     }
+}
+
+impl ToToml for BTreeMap<String, Word> {
+    fn to_toml(&self) -> Option<String> {
+        inline_table(self.iter().map(|(key, word)| (key.as_str(), word.toml().to_string())))
+    }
+}
+
+/// An empty table is omitted.
+fn inline_table<'a>(pairs: impl Iterator<Item = (&'a str, String)>) -> Option<String> {
+    let pairs = pairs.map(|(key, value)| format!("{} = {value}", quoted(key))).collect_vec();
+    Some(format!("{{ {} }}", non_empty(&pairs)?.join(", ")))
 }
 
 pub(crate) fn non_empty<T: Clone>(items: &[T]) -> Option<Vec<T>> {

@@ -20,6 +20,7 @@ use faultline_protocol::defect::{Defect, Defects};
 use faultline_runner::interrupt;
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{Scenario, ScenarioError, consent_option};
 use faultline_trace::outcome::End;
 use faultline_verdict::CheckedRun;
@@ -129,9 +130,9 @@ impl UserScenario {
     /// The options that choose it, each after a space.
     fn options(&self) -> String {
         let variant: String =
-            self.variant.iter().map(|value| format!(" --variant {value}")).collect();
+            self.variant.iter().map(|value| format!(" --variant {}", shell_word(value))).collect();
         let consent = consent_option(self.scenario().is_ok_and(|own| own.has_commands()));
-        format!(" {}{consent}{}{variant}", self.file, self.set_options)
+        format!(" {}{consent}{}{variant}", shell_word(&self.file), self.set_options)
     }
 }
 

@@ -117,6 +117,7 @@ impl Profile {
 pub fn reparsed(draft: &Scenario) -> Option<Scenario> {
     let text = faultline_scenario::render(draft, &[]);
     let parsed = faultline_scenario::parse(&draft.name, &draft.file, &text).ok()?;
+    let parsed = parsed.with_secrets(&draft.secrets());
 
     // The rendered text always has `records`.
     Some(Scenario { gives_records: draft.gives_records, ..parsed })

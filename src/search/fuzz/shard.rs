@@ -112,6 +112,7 @@ impl<P: Plan> Head<P> {
 
     /// The command that runs the shard.
     fn command(&self, directory: &str) -> String {
+        let directory = faultline_scenario::escape::shell_word(directory);
         format!("{} --shard {} --out {directory}", self.plan.command(), self.shard)
     }
 

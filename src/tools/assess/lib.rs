@@ -46,6 +46,7 @@ pub use doubts::Gap;
 use doubts::Question;
 use faultline_inventory::{Config, Inventory, Move, NodeId, Storage};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::escape::file_name;
 pub use groups::GroupRisk;
 pub use headline::Standing;
 pub use incidents::{ClusterIncident, Kind};
@@ -623,7 +624,8 @@ fn watch(now: &Survey, nth: usize) -> Option<(String, String)> {
     now.cluster.topics[nth].partitions[cell.worst].leader?;
 
     let probes = [classes::probe(&now.cluster, &now.cluster.topics[nth], cell.worst)];
-    let name = format!("runs/{}-{}.toml", probes[0].name, incident.name.replace(['/', ' '], "-"));
+    let stem = format!("{}-{}", probes[0].name, incident.name.replace(['/', ' '], "-"));
+    let name = format!("runs/{}.toml", file_name(&stem));
     let play = Play::new(&now.cluster, incident, &probes);
     let text = play.with_probes(&probes);
 

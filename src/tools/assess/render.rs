@@ -1,6 +1,7 @@
 //! An assessment for a terminal, and as Markdown.
 
 use faultline_run_report::{Language, Look, wrap};
+use faultline_scenario::escape::markdown;
 use itertools::Itertools as _;
 use unicode_width::UnicodeWidthStr as _;
 
@@ -13,7 +14,7 @@ fn padded(text: &str, width: usize) -> String {
 }
 
 fn escaped(text: &Text, language: Language) -> String {
-    text.get(language).replace('_', "\\_").replace('*', "\\*")
+    markdown(text.get(language))
 }
 
 /// A section in Markdown, or nothing if it has no lines.

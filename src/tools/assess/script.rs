@@ -2,6 +2,7 @@
 //! the cluster as it is.
 
 use faultline_inventory::{Inventory, Known, NodeId, Origin, Partition, Platform, Topic};
+use faultline_scenario::escape::shell_word;
 use itertools::Itertools as _;
 
 use super::classes::MIN_ISR;
@@ -63,13 +64,12 @@ pub fn files(before: &Inventory, proposal: &Proposal, topics: &[usize]) -> Vec<(
     let mut middle = String::new();
     let mut last = String::new();
 
-    let quoted = |name: &str| format!("'{}'", name.replace('\'', ""));
     for &nth in topics {
         let old = &before.topics[nth];
         let new = &proposal.cluster.topics[nth];
         let mut is_moved_by_operator = false;
         for change in &proposal.changes[nth] {
-            let resource = old.resource.as_deref().map(quoted);
+            let resource = old.resource.as_deref().map(shell_word);
             if let (Change::Replicas(factor, _), Some(resource)) = (change, &resource) {
                 is_moved_by_operator =
                     before.platform == Platform::Strimzi { has_cruise_control: true };
@@ -81,7 +81,7 @@ pub fn files(before: &Inventory, proposal: &Proposal, topics: &[usize]) -> Vec<(
                     if matches!(change, Change::RaiseMinIsr(..)) { &mut last } else { &mut first };
                 *step += &match resource {
                     Some(resource) => format!("edit {resource} spec.config.{key}={value}\n"),
-                    None => format!("alter {} {key}={value}\n", quoted(&old.name)),
+                    None => format!("alter {} {key}={value}\n", shell_word(&old.name)),
                 };
             }
         }
@@ -100,7 +100,7 @@ pub fn files(before: &Inventory, proposal: &Proposal, topics: &[usize]) -> Vec<(
     let script = include_str!("fixes.sh")
         .replace(
             "#TOPICS",
-            &topics.iter().map(|nth| quoted(&before.topics[*nth].name)).join("\n    "),
+            &topics.iter().map(|nth| shell_word(&before.topics[*nth].name)).join("\n    "),
         )
         .replace("#FIRST\n", &first)
         .replace(

@@ -3,6 +3,7 @@
 use faultline_inventory::{Inventory, Node, NodeId, Origin, Partition, Team, Topic};
 use faultline_run_report::Language;
 use faultline_run_report::chart::duration;
+use faultline_scenario::escape::shell_word;
 use itertools::Itertools as _;
 
 use super::classes::{MIN_ISR, Outcome, Settings};
@@ -172,7 +173,8 @@ impl Class {
             lines.push(say!("no-fix", zones = all.cluster.zones.len()));
         }
         if let Some(file) = &self.watch {
-            lines.push(say!("watch", directory = view.directory, file));
+            let file = shell_word(&format!("{}/{file}", view.directory));
+            lines.push(say!("watch", file));
         }
 
         section(say!("pair", one = self.label(), other = self.settings), lines)

@@ -187,7 +187,7 @@ impl Commands {
 
         let checked = self.host(service.machines[0]);
         let command = Command {
-            words: vec!["sh".to_owned(), "-c".to_owned(), check.clone()],
+            words: vec!["sh".into(), "-c".into(), check.clone()],
             processed: None,
             ..checked.command.clone()
         };

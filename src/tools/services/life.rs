@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_lockstep::{Connection, Input, Machine, Output, Turn};
 use faultline_scenario::Messages;
+use faultline_scenario::Secrets;
 use faultline_security::{Channel, Error, Listener};
 use faultline_trace::{CommandEvent, TraceKind, broker_of};
 use faultline_world::sim::SimEndpoint;
@@ -37,6 +38,8 @@ pub struct Life<'a> {
     world: &'a World,
     machine: Machine,
     listener: Listener,
+    /// What the program prints is recorded without these.
+    secrets: Secrets,
     frames: Frames<'a>,
     lines: Option<Lines>,
     /// Each connection with the tracer's number.
@@ -75,13 +78,15 @@ enum Peer {
 
 impl<'a> Life<'a> {
     pub fn start(host: &'a Host, world: &'a World, seed: u64) -> Result<Life<'a>, String> {
-        let (launch, listener) = host.surroundings(seed);
+        let secrets = host.command.values().map_err(|unset| format!("cannot start: {unset}"))?;
+        let (launch, listener) = host.surroundings(&secrets, seed);
         let help = if launch.has_program() { format!(". {WAY_OUT}") } else { String::new() };
         Ok(Life {
             host,
             world,
             machine: Machine::start(launch).map_err(|why| format!("cannot start: {why}{help}"))?,
             listener,
+            secrets,
             frames: match &host.mirror {
                 Some((_, options)) => Frames::Mirror(Copies::new(options, &host.recorder)),
                 None => Frames::Client(
@@ -314,7 +319,7 @@ impl<'a> Life<'a> {
                 self.note(CommandEvent::Listens { port });
             }
             Output::Printed(line) => {
-                self.note(CommandEvent::Printed { line: line.clone() });
+                self.note(CommandEvent::Printed { line: self.secrets.hide(&line) });
                 if self.host.command.processed_file.is_none() {
                     self.read_line(&line);
                 }
@@ -325,7 +330,7 @@ impl<'a> Life<'a> {
                 self.flushed_at = Some(self.world.now());
                 self.note(CommandEvent::Flushed);
             }
-            Output::Captured(text) => self.captured = text,
+            Output::Captured(text) => self.captured = self.secrets.hide(&text),
             Output::Changed(_) | Output::Flushing { .. } => unreachable!("no directory is watched"),
         }
         Ok(())

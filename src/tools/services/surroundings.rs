@@ -1,10 +1,12 @@
 //! The variables and files that a program finds on its machine, and the brokers' side of its TLS
 //! and SASL.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use faultline_lockstep::{Launch, PRIVATE_DIRECTORY};
+use faultline_scenario::{Secrets, Word};
 use faultline_security::{Authority, Listener, Logins, TRUST_STORE_PASSWORD};
 use faultline_world::HostPort;
 
@@ -24,8 +26,9 @@ const SYSTEM_AUTHORITIES: [&str; 3] =
 type File = (PathBuf, Vec<u8>);
 
 impl Host {
-    pub(super) fn surroundings(&self, seed: u64) -> (Launch, Listener) {
+    pub(super) fn surroundings(&self, secrets: &Secrets, seed: u64) -> (Launch, Listener) {
         let command = &self.command;
+        let words = Vec::from_iter(command.words.iter().map(|word| word.reveal(secrets)));
         let brokers = &self.routes.brokers;
         let authority = Authority::new(
             b"simulation",
@@ -34,7 +37,7 @@ impl Host {
         let [pem, store] =
             ["ca.pem", "truststore.jks"].map(|name| format!("{PRIVATE_DIRECTORY}/{name}"));
 
-        let mut environment = command.environment.clone();
+        let mut environment = revealed(&command.environment, secrets);
         let (variables, file) = self.directions();
         let trust = ["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS"].map(|key| (key, pem.clone()));
         for (key, value) in variables.into_iter().chain(trust) {
@@ -63,11 +66,10 @@ impl Host {
         ));
 
         let logins = if command.logins.is_empty() {
-            Logins::Any {
-                candidates: command.environment.values().chain(&command.words).cloned().collect(),
-            }
+            let values = revealed(&command.environment, secrets).into_values();
+            Logins::Any { candidates: values.chain(words.clone()).collect() }
         } else {
-            Logins::Known(command.logins.clone())
+            Logins::Known(revealed(&command.logins, secrets))
         };
         let listener = Listener {
             tls: Some(authority.server(true)),
@@ -76,7 +78,7 @@ impl Host {
         };
 
         let launch = Launch {
-            command: command.words.clone(),
+            command: words,
             directory: PathBuf::from(&command.directory),
             files: Some(self.mount.clone()),
             replaced_files,
@@ -115,4 +117,8 @@ impl Host {
         ];
         (variables, Some(file))
     }
+}
+
+fn revealed(pairs: &BTreeMap<String, Word>, secrets: &Secrets) -> BTreeMap<String, String> {
+    pairs.iter().map(|(name, word)| (name.clone(), word.reveal(secrets))).collect()
 }

@@ -297,7 +297,7 @@ assess-while-stopped = While it stops, {$is_offsets ->
     [true] groups can neither rebalance nor commit
    *[false] transactions can neither begin nor end
     }.
-assess-watch = Watch: faultline run {$directory}/{$file}
+assess-watch = Watch: faultline run {$file}
 assess-more = The page and --verbose describe {$more} more.
 assess-need-work = topics that need work: {$number} of {$all}
 assess-team = {$file} is for {$pattern}: {$topics}, {$acks}.

@@ -263,7 +263,7 @@ assess-while-stopped = 它停写期间，{$is_offsets ->
     [true] 消费组既不能再均衡，也不能提交 offset
    *[false] 事务既不能开始，也不能结束
     }。
-assess-watch = 回放：faultline run {$directory}/{$file}
+assess-watch = 回放：faultline run {$file}
 assess-more = 另有 {$more} 项，见网页报告或 --verbose。
 assess-need-work = {$all} 个 Topic 中有 {$number} 个需要处理
 assess-team = {$file} 用于 {$pattern}：{$topics}，{$acks}。

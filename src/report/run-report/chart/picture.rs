@@ -9,6 +9,7 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
+use faultline_scenario::escape::{printable, xml};
 use plotters::prelude::{Color, DrawingBackend, IntoFont, RGBAColor, RGBColor, SVGBackend};
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters_backend::{BackendColor, BackendStyle, BackendTextStyle, DrawingErrorKind, FontStyle};
@@ -91,7 +92,7 @@ impl Picture {
     }
 
     fn escaped_title(&self) -> String {
-        self.title.replace('&', "&amp;").replace('<', "&lt;")
+        xml(&self.title)
     }
 
     pub fn svg(&self) -> String {
@@ -154,6 +155,7 @@ impl Picture {
                 band.start,
                 band.len()
             );
+            let target = xml(target);
             elements += &format!("<a href=\"{target}\" aria-label=\"{target}\">{area}</a>\n");
         }
         elements
@@ -178,7 +180,7 @@ impl Picture {
                     let size = f64::from(text.size) * SVG_FONT_SCALE;
                     let font = ("sans-serif", size, weight).into_font();
                     let style = font.color(color).pos(Pos::new(text.anchor, VPos::Center));
-                    backend.draw_text(&text.text, &style, text.at)?;
+                    backend.draw_text(&printable(&text.text), &style, text.at)?;
                 }
             }
         }

@@ -10,7 +10,6 @@ use faultline_checker::RunOutcome;
 use faultline_cli::pool::with_clock;
 use faultline_protocol::{BrokerId, topic_of};
 use faultline_run_report::CheckedRun;
-use faultline_run_report::page::run_command;
 use faultline_runner::results::{Reference, record_counts};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Act, Scenario, is_private_topic};
@@ -717,7 +716,7 @@ impl BaselineRun {
     fn last_lines(&self) -> String {
         let lines = &self.report.applications[0].output;
         let head = if lines.is_empty() { ". It printed nothing." } else { ". Its last lines:" };
-        let command = run_command(&self.scenario.file, self.scenario.has_commands());
+        let command = self.scenario.needs().run_command(&self.scenario.file);
         lines.iter().fold(head.to_owned(), |text, line| format!("{text}\n  {line}"))
             + &self.refusal()
             + &format!("\nTo see all: {command} --log client=info")

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use faultline_run_report::folder::OutputFolder;
-use faultline_scenario::{Scenario, parse_duration};
+use faultline_scenario::{Scenario, parse_duration, separate};
 use itertools::Itertools as _;
 use serde_json::json;
 
@@ -71,7 +71,11 @@ impl ProgramIncident {
 
         text.extend(self.faults.iter().map(|fault| format!("\n[[fault]]\n{fault}")));
         text += &expectations(args, baseline, self);
-        Ok(faultline_scenario::load(&save(args, &self.name, &text)?)?)
+
+        let inherited = args.env.iter().filter(|variable| variable.is_inherited);
+        let inherited = inherited.map(|variable| variable.name.as_str()).collect_vec();
+        let (text, secrets) = separate(&text, &inherited);
+        Ok(faultline_scenario::load(&save(args, &self.name, &text)?)?.with_secrets(&secrets))
     }
 }
 
@@ -113,7 +117,8 @@ fn workload(args: &TestArgs, kind: &str, name: &str, words: &[String]) -> String
         "\n[[workload]]\nkind = '{kind}'\nprogram = '{name}'\ncommand = {}\n",
         json!(words)
     );
-    format!("{text}directory = {here}\n{}", table("environment", &args.env))
+    let variables = args.env.iter().map(|it| (it.name.clone(), it.value.clone())).collect_vec();
+    format!("{text}directory = {here}\n{}", table("environment", &variables))
 }
 
 fn application(args: &TestArgs, name: &str, words: &[String], topic: &str) -> String {

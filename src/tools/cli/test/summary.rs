@@ -2,10 +2,10 @@
 
 use anyhow::{bail, ensure};
 use faultline_cli::{RunFormat, inform, print, stdout_look};
-use faultline_run_report::page::run_command;
 use faultline_run_report::{
     Answer, CheckedRun, Look, Report, Verdict, count, junit_report, wrap, write_applications,
 };
+use faultline_scenario::escape::shell_word;
 use faultline_services::QUICK_JVM;
 use itertools::Itertools as _;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
@@ -92,7 +92,7 @@ fn write_failure(text: &mut String, name: &str, run: &ProgramRun, look: Look) {
     if run.stop.is_some() {
         *text += &format!("To repeat it, add --incident {}\n\n", run.incident.name);
     } else {
-        let command = run_command(&report.file, report.has_commands);
+        let command = run.scenario.needs().run_command(&report.file);
         *text += &format!("{command} --seed {}\n\n", report.seed);
     }
 }
@@ -291,10 +291,13 @@ impl Summary<'_> {
             let schedules = count(search.schedules, "schedule");
             format!("The search found {what} in the {schedules} that took effect.")
         });
-        let place = format!(
-            "`faultline run {}/INCIDENT.toml --allow-commands --seed N` repeats a run.",
-            self.args.out.display()
-        );
+        let file = shell_word(&self.args.out.join("INCIDENT.toml").display().to_string());
+        let mut place = format!("`faultline run {file} --allow-commands --seed N` repeats a run.");
+        let variables = self.runs.iter().flat_map(|run| run.scenario.needs().variables);
+        let variables = variables.sorted().dedup().join(", ");
+        if !variables.is_empty() {
+            place += &format!(" It needs {variables} in its environment.");
+        }
         let sentences = [Some(verdict), search, Some(place)].into_iter().flatten();
         wrap(&mut text, sentences.collect_vec().join(" ").trim_start(), "", look);
 
