@@ -5,6 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
+use faultline_scenario::escape::file_name;
+
 pub(crate) const REPORTS: &str = "reports";
 
 /// The folders in [`REPORTS`] that have committed files.
@@ -16,13 +18,13 @@ pub(crate) fn default_for(name: &str) -> PathBuf {
     if COMMITTED.iter().any(|folder| folder.eq_ignore_ascii_case(name)) {
         return Path::new(REPORTS).join(format!("my-{name}"));
     }
-    Path::new(REPORTS).join(name)
+    Path::new(REPORTS).join(file_name(name))
 }
 
 /// Returns the folder of one scenario among several, below `--out` if that is given.
 pub fn of_scenario(out: Option<&Path>, name: &str) -> PathBuf {
     match out {
-        Some(out) => out.join(name),
+        Some(out) => out.join(file_name(name)),
         None => default_for(name),
     }
 }

@@ -182,9 +182,9 @@ fn the_fixes_were_tried_and_come_in_a_safe_order() {
         &assessment.files.iter().find(|(file, _)| file == name).expect("it is written").1
     };
     let steps = [
-        "alter 'strict' min.insync.replicas=2\n",
+        "alter strict min.insync.replicas=2\n",
         "\nreassign\n",
-        "alter 'one' min.insync.replicas=2\n",
+        "alter one min.insync.replicas=2\n",
     ];
     assert!(steps.map(|step| file("fixes.sh").find(step).expect("it is a step")).is_sorted());
     assert!(
@@ -483,11 +483,11 @@ fn the_script_leaves_a_managed_topic_to_its_resource() {
     }
     let script = script::files(&cluster, &Proposal::of(&cluster, |_| true), &[0, 1]).remove(0).1;
     let steps = Vec::from_iter(
-        script.lines().filter(|line| line.starts_with("edit '") || line.starts_with("alter '")),
+        script.lines().filter(|line| line.starts_with("edit ") || line.starts_with("alter ")),
     );
     let edits =
-        ["edit 'its-name' spec.replicas=3", "edit 'its-name' spec.config.min.insync.replicas=2"];
-    assert_eq!(steps, [edits[0], edits[1], "alter 'plain' min.insync.replicas=2"]);
+        ["edit its-name spec.replicas=3", "edit its-name spec.config.min.insync.replicas=2"];
+    assert_eq!(steps, [edits[0], edits[1], "alter plain min.insync.replicas=2"]);
 }
 
 #[test]
