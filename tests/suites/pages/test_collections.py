@@ -40,6 +40,28 @@ def test_the_index_shows_its_results_on_a_phone_and_filters_them(page, index):
     expect(page).to_have_title(re.compile("leader-power-loss"))
 
 
+@pytest.mark.parametrize(
+    "words, scenario",
+    [
+        ("leader power", "leader-power-loss"),
+        (" Power  LEADER ", "leader-power-loss"),
+        ("min isr", "min-isr-1"),
+    ],
+)
+def test_the_filter_finds_words_in_any_order_and_survives_back(page, index, words, scenario):
+    found = page.locator("details li a:visible")
+    visit(page, index)
+    page.get_by_label("Filter by word").fill(words)
+    names = found.all_text_contents()
+    assert scenario in names
+    assert "healthy-cluster" not in names
+
+    found.first.click()
+    expect(page.locator(".player")).to_be_attached()
+    page.go_back()
+    expect(found).to_have_text(names)
+
+
 def test_a_chart_on_a_phone_is_enlarged_by_a_tap(page, index):
     visit(page, index, **PHONE)
     chart = page.locator(".chart svg").first

@@ -6,10 +6,13 @@ const outcome = find('#outcome', HTMLSelectElement);
 
 function filter() {
   const rows = findAll('details li');
+  // A name joins its words with hyphens, and a setting with dots.
+  const words = word.value.toLowerCase().split(/[\s._-]+/);
   for (const row of rows) {
-    const hasWord = row.textContent.toLowerCase().includes(word.value.toLowerCase());
+    const text = row.textContent.toLowerCase();
+    const hasWords = words.every(one => text.includes(one));
     const hasOutcome = !outcome.value || outcome.value.split(' ').includes(row.dataset.class ?? '');
-    row.hidden = !(hasWord && hasOutcome);
+    row.hidden = !(hasWords && hasOutcome);
   }
   for (const folder of findAll('details')) {
     folder.hidden = !folder.querySelector('li:not([hidden])');
@@ -21,4 +24,6 @@ function filter() {
 
 word.addEventListener('input', filter);
 outcome.addEventListener('input', filter);
+// After the back button, the browser fills in the fields again, and fires no `input`.
+addEventListener('pageshow', () => setTimeout(filter));
 filter();
