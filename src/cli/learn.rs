@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use faultline_run_report::folder::OutputFolder;
+use faultline_run_report::page::opening_in;
 use faultline_scenario::Shipped;
 use faultline_teach::chapter::Chapter;
 use faultline_teach::course::{self, Course};
@@ -101,7 +102,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         write_course(&course_folder, &course)?;
     } else {
         let page = page_of(&name, &text, number.map(|number| (number, last)))?;
-        OutputFolder::current().write(&path, page)?;
+        OutputFolder::current().write(&path, opening_in(stdout_look().language, &page))?;
     }
 
     inform(&format!("lesson: {}", path.display()));
@@ -163,7 +164,7 @@ fn write_course(directory: &Path, course: &Course) -> anyhow::Result<()> {
     folder.check(files.iter().map(|(name, _)| name))?;
 
     for (name, text) in &files {
-        folder.write(name, text)?;
+        folder.write(name, opening_in(stdout_look().language, text))?;
     }
     Ok(())
 }

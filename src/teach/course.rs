@@ -14,7 +14,9 @@ use crate::lesson::{Lesson, LessonError, Place};
 
 pub const INDEX: &str = "index.html";
 const PICTURE: &str = "faultline.svg";
-pub(crate) const NEIGHBOURS: Neighbours = Neighbours { home: Some(INDEX), picture: PICTURE };
+/// A lesson leads back to the list of lessons, which follows the chapters.
+pub(crate) const NEIGHBOURS: Neighbours =
+    Neighbours { home: Some("index.html#more"), picture: PICTURE };
 
 /// The shipped lessons. They are numbered from 1, and the chapters come first.
 pub struct Course {

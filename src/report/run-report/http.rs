@@ -82,7 +82,10 @@ impl HttpRequest {
     /// The method and the path.
     pub fn route(&self) -> (&str, &str) {
         let mut words = self.line.split(' ');
-        (words.next().unwrap_or_default(), words.next().unwrap_or_default())
+        let method = words.next().unwrap_or_default();
+        let target = words.next().unwrap_or_default();
+        // A query is meant for the page's scripts.
+        (method, target.split_once('?').map_or(target, |(path, _)| path))
     }
 
     /// Reads one request; the inner error is the status of the response.

@@ -10,8 +10,8 @@ use minijinja::{Environment, HtmlEscape, context};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::Text;
 use crate::player::texts_of;
+use crate::{Language, Text, modules, script};
 
 /// The project's sign, without the namespace that a file needs.
 pub const ICON: &str = include_str!("templates/icon.svg");
@@ -49,7 +49,7 @@ const STYLE: &str =
     concat!(include_str!("templates/palette.css"), include_str!("templates/page.css"));
 
 /// Renders data as an element that a script can read.
-pub(crate) fn embedded(id: &str, data: &impl Serialize) -> String {
+pub fn embedded(id: &str, data: &impl Serialize) -> String {
     let json = serde_json::to_string(data).expect("the data have string keys and finite numbers");
     // In a script element, `</script>` ends the data, and `<!--` can hide that end.
     format!("{}{}</script>\n", data_tag(id), json.replace('<', "\\u003c"))
@@ -58,6 +58,11 @@ pub(crate) fn embedded(id: &str, data: &impl Serialize) -> String {
 /// The tag with which [`embedded`] data begin.
 pub(crate) fn data_tag(id: &str) -> String {
     format!("<script type=\"application/json\" id=\"{id}\">")
+}
+
+/// Lets a page in both languages open in this one, unless its address names another.
+pub fn opening_in(language: Language, page: &str) -> String {
+    page.replacen("<html lang=\"en\">", &format!("<html lang=\"{}\">", language.code()), 1)
 }
 
 /// Describes `count` seeds from `first` on.
@@ -123,6 +128,7 @@ pub fn render(template: &str, origin: &Origin, values: Value) -> Result<String, 
     environment.add_template("parts.html", include_str!("templates/parts.html"))?;
     let frame = context! {
         style => STYLE,
+        script => script::link(modules!("script": language)),
         icon => ICON.trim_end(),
         version => env!("CARGO_PKG_VERSION"),
         origin => Value::from(Serde(origin)),

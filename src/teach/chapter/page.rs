@@ -37,7 +37,8 @@ pub(crate) fn redirect(to: &str, number: usize) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <link rel=\"icon\" href=\"data:,\">\n<title>Chapter {number} · Faultline</title>\n\
-         <script>location.replace('{to}#{number}' + location.hash.slice(1));</script>\n\
+         <script>location.replace('{to}' + location.search + '#{number}' \
+         + location.hash.slice(1));</script>\n\
          <a href=\"{to}\">The chapters</a>\n</html>\n"
     )
 }
@@ -90,7 +91,7 @@ impl Page<'_> {
             }),
             script => script::link(&[PICTURE_MODULES, progress, modules].concat()),
         };
-        page::render(include_str!("chapter.html"), origin, values)
-            .expect("the template has what it needs")
+        let template = concat!(include_str!("../install.html"), include_str!("chapter.html"));
+        page::render(template, origin, values).expect("the template has what it needs")
     }
 }

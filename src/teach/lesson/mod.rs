@@ -367,8 +367,8 @@ impl Lesson {
             site => site.map(Serde),
             player => player(tabs, &self.summary),
         };
-        page::render(include_str!("lesson.html"), &origin, values)
-            .expect("the template has what it needs")
+        let template = concat!(include_str!("../install.html"), include_str!("lesson.html"));
+        page::render(template, &origin, values).expect("the template has what it needs")
     }
 }
 

@@ -133,6 +133,35 @@ def test_an_address_names_the_moment_and_the_language(page, course):
     expect(page.locator(".verdict")).to_have_text(verdict)
 
 
+@pytest.mark.parametrize("chapter", [1, 4, 6])
+def test_a_reload_keeps_a_finished_chapter(page, course, chapter):
+    visit(page, f"{course}#{chapter}/2")
+    for _ in try_every_position(page):
+        pass
+    page.keyboard.press("Home")
+
+    page.reload()
+    expect(page.locator(".continue")).to_be_visible()
+
+
+@pytest.mark.parametrize("fragment, chapter", [("#4%", "4"), ("#4/9/%", "4"), ("#%/%", "1")])
+def test_a_damaged_address_opens_a_chapter(page, course, fragment, chapter):
+    visit(page, course + fragment)
+
+    expect(page.locator(".chapters [aria-current=true]")).to_have_text(chapter)
+    expect(page.locator(".narration .say")).not_to_be_empty()
+
+
+def test_a_lesson_leads_back_to_the_list_and_the_last_chapter(page, course):
+    visit(page, course, **SMALL_PHONE)
+    page.locator(".chapters button").nth(4).click()
+    page.locator(".lessons a").first.click()
+
+    page.locator(".home").click()
+    expect(page.locator(".chapters [aria-current=true]")).to_have_text("5")
+    expect(page.locator("#more")).to_be_in_viewport()
+
+
 def test_a_chapter_has_an_address_like_any_lesson(page, lessons):
     visit(page, lessons["07-sent-twice"])
 

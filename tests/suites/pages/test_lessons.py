@@ -162,6 +162,17 @@ def test_a_linked_question_is_in_view_on_a_phone(page, player, lessons):
     assert box(player.question).bottom <= box(page.locator(".controls")).top
 
 
+def test_each_command_of_an_exercise_comes_with_the_installation(page, lessons):
+    for name in LESSONS:
+        visit(page, lessons[name])
+        page.locator(".exercise .install summary").click()
+        expect(page.locator(".install pre")).to_be_visible()
+
+    visit(page, lessons["index"])
+    homework = page.locator(".homework", has_text="faultline play")
+    assert 0 < homework.count() == homework.locator(".install").count()
+
+
 def test_the_course_lists_every_lesson(page, course):
     visit(page, course)
 
@@ -200,7 +211,7 @@ def test_the_course_remembers_where_the_student_was(page, player, lessons, cours
     progress = page.locator(".lessons a").evaluate_all("links => links.map(a => a.className)")
     assert progress[:3] == ["done", "begun", ""]
     begun = page.locator(".lessons a.begun")
-    expect(begun).to_have_attribute("href", re.compile("enable=false/2/en$"))
+    expect(begun).to_have_attribute("href", re.compile("enable=false/2$"))
 
     visit(page, lessons["10-who-may-lead"])
     page.locator(".resume").click()

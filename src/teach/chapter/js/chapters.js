@@ -26,6 +26,7 @@ import { embedded } from '../../../report/run-report/script/dom.js';
 
 /**
  * @typedef {object} Chapter
+ * @property {string} name
  * @property {Texts} title
  * @property {Texts} handle
  * @property {string[]} labels

@@ -1,7 +1,6 @@
 // Starts the page of chapters, and handles the mouse, the finger and the keyboard.
-import { language, setLanguage } from '../../../report/run-report/player/js/words.js';
+import { language } from '../../../report/run-report/player/js/words.js';
 import { find, make } from '../../../report/run-report/script/dom.js';
-import { recall, remember } from '../../lesson/js/progress.js';
 import { chapters, stages } from './chapters.js';
 import { drawList } from './list.js';
 import { moveHandle, open, readAddress, reader, writeAddress } from './reader.js';
@@ -12,7 +11,6 @@ import { drawStrips, input, rail } from './strips.js';
 
 /** @param {boolean} isNew Whether the strip or the language has changed. */
 function draw(isNew) {
-  document.documentElement.lang = language();
   drawNarration();
   drawScene(isNew);
   drawStrips();
@@ -76,12 +74,7 @@ find('.continue', HTMLElement).onclick = () => {
 find('.strips', HTMLElement).onclick = ({ target }) => {
   if (target instanceof HTMLElement && target.dataset.stage) show(stages[Number(target.dataset.stage)]);
 };
-find('.language', HTMLElement).onclick = () => {
-  setLanguage(language() === 'zh' ? 'en' : 'zh');
-  remember({ language: language() });
-  draw(true);
-  writeAddress();
-};
+document.addEventListener('language', () => draw(true));
 
 const links = chapters.map((chapter, index) => {
   const link = make('button', '', index + 1);
@@ -97,6 +90,5 @@ addEventListener('hashchange', () => {
 // The back button can restore the page without running its script again.
 addEventListener('pageshow', drawList);
 
-setLanguage(recall().language ?? language());
 readAddress();
 draw(true);

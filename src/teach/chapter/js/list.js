@@ -1,5 +1,4 @@
 // The list of further lessons. It marks those that are done, and a link leads to the step of the last visit.
-import { language } from '../../../report/run-report/player/js/words.js';
 import { recall } from '../../lesson/js/progress.js';
 
 export function drawList() {
@@ -8,6 +7,6 @@ export function drawList() {
     if (!(link instanceof HTMLAnchorElement)) continue;
     const visit = lessons[link.dataset.lesson ?? ''];
     link.className = visit ? (visit.isDone ? 'done' : 'begun') : '';
-    link.hash = `${visit && !visit.isDone ? visit.at : '/'}/${language()}`;
+    link.hash = visit && !visit.isDone ? visit.at : '';
   }
 }

@@ -1,6 +1,6 @@
-// Where the reader is, and what the reader has tried. The address has the place: `#4/1/zh/71` is the first strip of
-// chapter 4, in Chinese, with the handle at 71.
-import { language, setLanguage } from '../../../report/run-report/player/js/words.js';
+// Where the reader is, and what the reader has tried. The address has the place: `#4/1/71` is the first strip of
+// chapter 4, with the handle at 71. The browser remembers both, so an address without a place continues the last visit.
+import { recall, remember } from '../../lesson/js/progress.js';
 import { chapters, harmOf, stages } from './chapters.js';
 /** @import { Stage } from './chapters.js' */
 
@@ -14,11 +14,18 @@ export const reader = {
   hasMoved: false,
 };
 
-/** The positions whose bars are drawn. */
-const tried = new Map(stages.map(stage => [stage, new Set()]));
+/** @param {Stage} stage */
+const ownStages = ({ chapter }) => stages.filter(stage => stage.chapter === chapter);
+
+/** A strip has this name in the browser's storage, which all pages of chapters share. @param {Stage} stage */
+const nameOf = stage => `${stage.chapter.name}/${ownStages(stage).indexOf(stage) + 1}`;
+
+/** The labels of the positions whose bars are drawn. */
+const tried = new Map(stages.map(stage => [stage, new Set(recall().tried[nameOf(stage)])]));
 
 /** @param {Stage} stage @param {number} position */
-export const hasTried = (stage, position) => stages.indexOf(stage) < stages.indexOf(reader.stage) || tried.get(stage)?.has(position) === true;
+export const hasTried = (stage, position) =>
+  stages.indexOf(stage) < stages.indexOf(reader.stage) || tried.get(stage)?.has(stage.chapter.labels[position]) === true;
 
 /** Whether the reader has found the harm of a strip, or has seen enough of one that has none. @param {Stage} stage */
 export function isSolved(stage) {
@@ -32,7 +39,8 @@ export function isSolved(stage) {
 export function moveHandle(to, isDragged) {
   const position = Math.max(0, Math.min(reader.stage.positions.length - 1, to));
   const from = isDragged ? reader.position : position;
-  for (let i = Math.min(from, position); i <= Math.max(from, position); i++) tried.get(reader.stage)?.add(i);
+  const passed = reader.stage.chapter.labels.slice(Math.min(from, position), Math.max(from, position) + 1);
+  for (const label of passed) tried.get(reader.stage)?.add(label);
   Object.assign(reader, { position, hasMoved: true });
 }
 
@@ -44,26 +52,31 @@ export function open(stage) {
   if (!stage.chapter.is_time) moveHandle(reader.position, false);
 }
 
-/** @param {Stage} stage */
-const ownStages = ({ chapter }) => stages.filter(stage => stage.chapter === chapter);
-
 /** The chapter and the strip, as the address has them. */
 const placeOf = () => `${chapters.indexOf(reader.stage.chapter) + 1}/${ownStages(reader.stage).indexOf(reader.stage) + 1}`;
 
+function rememberPlace() {
+  const strip = nameOf(reader.stage);
+  remember({ strip, tried: { ...recall().tried, [strip]: [...(tried.get(reader.stage) ?? [])] } });
+}
+
 export function writeAddress() {
-  const position = reader.hasMoved ? `/${reader.stage.chapter.labels[reader.position]}` : '';
+  rememberPlace();
+  const position = reader.hasMoved ? `/${encodeURI(reader.stage.chapter.labels[reader.position])}` : '';
   try {
-    history.replaceState(null, '', `#${placeOf()}/${language()}${position}`);
+    history.replaceState(null, '', `#${placeOf()}${position}`);
   } catch {
     // A page that is embedded in another one has no address, and Safari limits the changes in a second.
   }
 }
 
 export function readAddress() {
-  const [chapter, strip, code, label] = decodeURI(location.hash).slice(1).split('/');
-  setLanguage(code);
-  const own = stages.filter(stage => stage.chapter === chapters[Number(chapter) - 1]);
-  open(own[Number(strip) - 1] ?? own[0] ?? reader.stage);
-  const position = reader.stage.chapter.labels.indexOf(label);
+  const [chapter, strip, label] = location.hash.slice(1).split('/');
+  const own = stages.filter(stage => stage.chapter === chapters[parseInt(chapter, 10) - 1]);
+  const last = stages.find(stage => nameOf(stage) === recall().strip);
+  open(own[parseInt(strip, 10) - 1] ?? own[0] ?? last ?? reader.stage);
+
+  const position = reader.stage.chapter.labels.findIndex(one => encodeURI(one) === label);
   if (position >= 0) moveHandle(position, false);
+  rememberPlace();
 }

@@ -7,7 +7,7 @@ const player = /** @type {HTMLElement & Player} */ (find('.player', HTMLElement)
 const resume = find('.resume', HTMLAnchorElement);
 const name = resume.dataset.lesson ?? '';
 
-/** The run and the step in the address, without the language. */
+/** The run and the step in the address. */
 function position() {
   const [run, step] = location.hash.slice(1).split('/');
   return step ? `${run}/${step}` : '';
@@ -18,7 +18,7 @@ function note() {
   const { run, at } = player.moment;
   const isDone = lessons[name]?.isDone || at >= run.times[run.stops[run.stops.length - 1].frame];
   if (position()) lessons[name] = { at: position(), isDone };
-  remember({ language: document.documentElement.lang, lessons });
+  remember({ lessons });
 }
 
 const before = recall().lessons[name];

@@ -1,15 +1,22 @@
 // Remembers in this browser where the student was. Without storage, the pages work and remember nothing.
 
-/** @typedef {{ language?: string, lessons: Record<string, { at: string, isDone: boolean }> }} Progress */
+/**
+ * @typedef {object} Progress
+ * @property {Record<string, { at: string, isDone: boolean }>} lessons
+ * @property {string} [strip] The strip of a chapter that was shown last.
+ * @property {Record<string, string[] | undefined>} tried The positions that were tried in each strip.
+ * @property {string[]} challenges The challenges of the playground that are solved.
+ */
 
 const KEY = 'faultline-course';
 
 /** @returns {Progress} */
 export function recall() {
+  const none = { lessons: {}, tried: {}, challenges: [] };
   try {
-    return { lessons: {}, ...JSON.parse(localStorage.getItem(KEY) ?? '{}') };
+    return { ...none, ...JSON.parse(localStorage.getItem(KEY) ?? '{}') };
   } catch {
-    return { lessons: {} };
+    return none;
   }
 }
 

@@ -1,9 +1,7 @@
 // The address names the position. `#acks=1/3` is the third step of a run, and `#acks=1/1.856214s` is any time in it.
 import { findAll, make } from '../../script/dom.js';
-import { data } from './data.js';
 import { frameAt, stopAt } from './run.js';
 import { root, view } from './view.js';
-import { language, languages, setLanguage } from './words.js';
 /** @import { Run } from './run.js' */
 
 /** @param {Run} run */
@@ -13,7 +11,6 @@ export function writeAddress() {
   const { run, frame } = view;
   const stop = stopAt(run, frame);
   const parts = [encodedLabel(run), stop < 0 ? `${run.times[frame] / 1e6}s` : stop + 1];
-  if (data.lesson || language() !== languages[0]) parts.push(language());
   try {
     history.replaceState(history.state, '', `#${parts.join('/')}${root.address ?? ''}`);
   } catch {
@@ -23,9 +20,8 @@ export function writeAddress() {
 
 /** Moves the view to the position in the address. Returns whether the address has one. */
 export function readAddress() {
-  const [label, where, code] = location.hash.slice(1).split('/');
+  const [label, where] = location.hash.slice(1).split('/');
   const tab = view.runs.findIndex(run => encodedLabel(run) === label);
-  setLanguage(code);
   if (tab < 0 || !where) return false;
   view.tab = tab;
   view.frame = view.run.stops[Number(where) - 1]?.frame ?? frameAt(view.run, Math.round(parseFloat(where) * 1e6) || 0);

@@ -3,7 +3,6 @@ import { focusNeighbour } from './board.js';
 import { go, selectRecord, selectTab, stepBack, stepForward, togglePlaying } from './navigation.js';
 import { hideTooltip, showTooltip } from './terms.js';
 import { $, root, slider, view } from './view.js';
-import { language } from './words.js';
 
 /** @type {Record<string, { x: number, y: number } | undefined>} */
 const ARROWS = {
@@ -36,10 +35,6 @@ export function listenToInput() {
     const mark = closest(event, '[data-term]');
     if (cell) selectCell(cell);
     else if (mark) showTooltip(mark);
-  });
-  document.addEventListener('click', event => {
-    const link = closest(event, '[data-keeps-language]');
-    if (link instanceof HTMLAnchorElement) link.hash = `//${language()}`;
   });
   $('.play').onclick = togglePlaying;
   $('.back').onclick = stepBack;

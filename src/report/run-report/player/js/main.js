@@ -33,6 +33,10 @@ addEventListener('hashchange', () => {
   root.scrollIntoView({ block: 'nearest' });
   revealText();
 });
+document.addEventListener('language', () => {
+  pause();
+  drawRun(controls);
+});
 addEventListener('DOMContentLoaded', () => {
   linkTimes();
   revealText();

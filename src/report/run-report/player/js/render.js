@@ -1,6 +1,5 @@
 // Draws the player for the current view, by calling the panels.
 import { find, findAll, make } from '../../script/dom.js';
-import { writeAddress } from './address.js';
 import { buildBoard, drawBoard, scrollBoard } from './board.js';
 import { data } from './data.js';
 import { drawLife } from './diagrams.js';
@@ -15,7 +14,7 @@ import { stateAt } from './state.js';
 import { drawTables } from './tables.js';
 import { colourNames, drawGlossary, markTerms } from './terms.js';
 import { $, nameOf, root, slider, view } from './view.js';
-import { language, languages, localized, recordName, seconds, setLanguage, t } from './words.js';
+import { language, languages, localized, recordName, seconds, t } from './words.js';
 /** @import { Controls } from './view.js' */
 
 const englishTitle = document.title;
@@ -24,7 +23,7 @@ let drawnLabel;
 
 /** Draws everything, after the run or the language changed. @param {Controls} controls */
 export function drawRun(controls) {
-  drawLanguageButton(controls);
+  drawLanguageButton();
   drawTabs(controls);
   $('.faults').hidden = !view.run.faults.length;
   drawTrack();
@@ -149,9 +148,7 @@ function drawTabs(controls) {
   $('.stage').setAttribute('aria-label', nameOf(view.run));
 }
 
-/** @param {Controls} controls */
-function drawLanguageButton(controls) {
-  document.documentElement.lang = language();
+function drawLanguageButton() {
   const title = document.querySelector(`h1 [lang=${language()}]`);
   const isHeadingTheTitle = data.lesson != null || language() !== 'en';
   document.title = title && isHeadingTheTitle ? `${title.textContent} · Faultline` : englishTitle;
@@ -160,9 +157,4 @@ function drawLanguageButton(controls) {
   button.hidden = languages.length < 2;
   button.lang = other;
   button.textContent = other === 'zh' ? '中文' : 'English';
-  button.onclick = () => {
-    setLanguage(other);
-    drawRun(controls);
-    writeAddress();
-  };
 }

@@ -3,21 +3,16 @@ import { data } from './data.js';
 /** @import { Texts } from './data.js' */
 
 export const languages = Object.keys(data.words);
-let current = languages.find(code => navigator.language.startsWith(code)) ?? languages[0];
 
-export const language = () => current;
-
-/** Ignores a language that the page does not have. @param {string} code */
-export function setLanguage(code) {
-  if (languages.includes(code)) current = code;
-}
+/** ../../script/language.js sets it. */
+export const language = () => document.documentElement.lang;
 
 /**
  * Translates `key`, and fills in `{0}`, `{1}` and so on.
  * @param {string} key
  * @param {(string | number)[]} values
  */
-export const t = (key, ...values) => data.words[current][key].replace(/\{(\d)\}/g, (_, n) => String(values[n]));
+export const t = (key, ...values) => data.words[language()][key].replace(/\{(\d)\}/g, (_, n) => String(values[n]));
 
 /** A, B, … Z, AA. @param {number} number @returns {string} */
 const letters = number => (number < 26 ? '' : letters(Math.floor(number / 26) - 1)) + String.fromCharCode(65 + (number % 26));
@@ -34,7 +29,7 @@ export function recordName(value) {
 }
 
 /** @param {Texts} texts */
-export const localized = texts => texts[current] ?? texts.en;
+export const localized = texts => texts[language()] ?? texts.en;
 
 /** @param {number} micros */
 export const seconds = micros => t('s', (micros / 1e6).toFixed(3));
