@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use faultline_run_report::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
+use faultline_run_report::page::opening_in;
 use faultline_scenario::{Shipped, Source};
 use faultline_teach::homework::{self, Homework};
 use faultline_teach::playground::{self, Edit, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 
-use super::{Choice, Exit, HumanOrJson, inform, open_page, print};
+use super::{Choice, Exit, HumanOrJson, inform, open_page, print, stdout_look};
 
 /// Break a cluster in your browser, and watch its records.
 ///
@@ -45,29 +46,38 @@ pub struct PlayArgs {
 }
 
 pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    // The sender's port means nothing here. The page reads the scenario from the part after `#`.
+    // The sender's port means nothing here. The page reads the language after `?`, and the
+    // scenario after `#`.
     let link =
         args.scenario.as_ref().and_then(|path| path.to_str()).filter(|text| text.contains("://"));
     let fragment = match link {
-        Some(link) => &link[link.find('#').context("this link holds no scenario")?..],
+        Some(link) => {
+            let start = link.find('#').context("this link holds no scenario")?;
+            &link[link[..start].find('?').unwrap_or(start)..]
+        }
         None => "",
     };
-    let (name, file, text) = match &args.scenario {
+    let (name, file, source) = match &args.scenario {
         Some(path) if link.is_none() => read(path, shipped)?,
         _ => ("playground".to_owned(), String::new(), PLAYGROUND.to_owned()),
     };
 
-    let scenario = faultline_scenario::parse(&name, &file, &text)?;
+    let scenario = faultline_scenario::parse(&name, &file, &source)?;
+    let is_homework = Homework::parse(&file, &source)?.is_some();
     let is_chosen = !args.choice.options().is_empty();
     anyhow::ensure!(!is_chosen || link.is_none(), "a link has its own settings, variant and seed");
-    let (text, scenario) = super::choice::change(text, scenario, &args.choice.set)?;
+    // An answer must keep every key of the teacher's file, even one that has no effect.
+    let (text, scenario) = if is_homework && args.choice.set.is_empty() {
+        (source.clone(), scenario)
+    } else {
+        super::choice::change(source.clone(), scenario, &args.choice.set)?
+    };
     let fragment = if args.choice.variant.is_empty() {
         fragment.to_owned()
     } else {
         let variant = args.choice.only_variant(&scenario)?;
         format!("#{}/2s", scenario.variants[variant].label())
     };
-    Homework::parse(&file, &text)?;
 
     let (listener, address) = http::listen(args.port)?;
     let address = address + &fragment;
@@ -78,7 +88,7 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         anyhow::bail!("{text}");
     }
 
-    let site = Site { name, file, first };
+    let site = Site { name, file, source, first };
     inform(&format!("playground: {address}\nstop with Ctrl-C"));
     if args.format == HumanOrJson::Json {
         print(&format!("{}\n", serde_json::json!({ "address": address })))?;
@@ -114,16 +124,20 @@ struct Site {
     name: String,
     /// The scenario's file. Paths in the scenario are relative to it.
     file: String,
+    /// The text of that file, without the changes of options.
+    source: String,
     first: PlayResponse,
 }
 
 impl Site {
     fn respond(&self, request: &HttpRequest) -> HttpResponse {
         match request.route() {
-            ("GET", "/") => match playground::page(&self.name, self.first.clone(), None) {
-                Ok(page) => ("200 OK", HTML, page),
-                Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
-            },
+            ("GET", "/") => {
+                match playground::page(&self.name, &self.source, self.first.clone(), None) {
+                    Ok(page) => ("200 OK", HTML, opening_in(stdout_look().language, &page)),
+                    Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
+                }
+            }
             ("POST", "/run") => {
                 match playground::respond_in_json(&self.name, &self.file, &request.body) {
                     Ok(json) => ("200 OK", JSON, json),
@@ -145,7 +159,12 @@ mod tests {
             "",
             &PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None },
         );
-        Site { name: "playground".to_owned(), file: String::new(), first }
+        Site {
+            name: "playground".to_owned(),
+            file: String::new(),
+            source: PLAYGROUND.to_owned(),
+            first,
+        }
     }
 
     fn status(site: &Site, request: &str) -> &'static str {

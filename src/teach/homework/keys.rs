@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
 use faultline_scenario::parse_duration;
 use itertools::Itertools as _;
-use toml_edit::{DocumentMut, Item, Value};
+use toml_edit::{Document, DocumentMut, Item, Value};
 
 /// The way to a value, such as `workload.2.commit`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -95,6 +96,15 @@ impl Path {
     /// Whether `name` is the whole path or its last key.
     pub fn is_named(&self, name: &str) -> bool {
         matches!(self.0.last(), Some(Step::Key(key)) if key == name) || self.to_string() == name
+    }
+
+    /// The bytes of the value. Returns `None` if the document has no such value.
+    pub fn span(&self, document: &Document<&str>) -> Option<Range<usize>> {
+        let item = self.0.iter().try_fold(document.as_item(), |item, step| match step {
+            Step::Key(key) => item.get(key).or_else(|| key.split('.').try_fold(item, Item::get)),
+            Step::Index(at) => item.get(*at),
+        });
+        item?.as_value()?.span()
     }
 
     /// Replaces the value, and keeps the comment beside it. Returns `None` if the document has no

@@ -71,6 +71,25 @@ pub struct Choice {
     values: Vec<Value>,
 }
 
+/// A permitted value of a choice.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Offer {
+    /// The value without quotes.
+    pub label: String,
+    /// The value in TOML.
+    pub text: String,
+}
+
+/// A piece of an answer's text. To make a choice, replace its piece by an [`Offer`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Part {
+    pub text: String,
+    /// The name of the choice whose value this is.
+    pub choice: Option<String>,
+    /// The label of that value, if it is a permitted one.
+    pub label: Option<String>,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Mark {
     pub result: Grade,
@@ -198,16 +217,37 @@ impl Homework {
         Mark { result: if reason.is_none() { Grade::Pass } else { Grade::Fail }, chosen, reason }
     }
 
-    /// Returns `answer` with another value for one choice, or `None` if that is not possible.
-    pub fn choose(&self, answer: &str, name: &str, value: &str) -> Option<String> {
-        let choice = self.choices.iter().find(|choice| choice.name == name)?;
-        let mut document: DocumentMut = answer.parse().ok()?;
-        choice.path.set(&mut document, choice.find(value)?.clone())?;
-        Some(document.to_string())
+    /// Cuts an answer before and after the value of each choice. A text that is not TOML stays
+    /// whole.
+    pub fn parts(&self, answer: &str) -> Vec<Part> {
+        let fixed = |text: &str| Part { text: text.to_owned(), choice: None, label: None };
+        let Ok(document) = Document::parse(answer) else { return vec![fixed(answer)] };
+
+        let mut spans = BTreeMap::new();
+        for choice in &self.choices {
+            if let Some(span) = choice.path.span(&document) {
+                spans.insert(span.start, (span, choice));
+            }
+        }
+
+        let given = keys::of(&document.into_mut());
+        let mut parts = Vec::new();
+        let mut end = 0;
+        for (span, choice) in spans.into_values() {
+            parts.push(fixed(&answer[end..span.start]));
+            end = span.end;
+            parts.push(Part {
+                text: answer[span].to_owned(),
+                choice: Some(choice.name.clone()),
+                label: given.get(&choice.path).and_then(|value| choice.find(value)).map(plain),
+            });
+        }
+        parts.push(fixed(&answer[end..]));
+        parts
     }
 
-    /// The value of each choice, if the answer changes nothing else. Its own `[homework]` is
-    /// ignored.
+    /// The value of each choice, if the answer changes nothing else. Its own `[homework]` and
+    /// `seed` are ignored, so a student may watch the seed on which an answer fails.
     fn values_in(&self, answer: &str) -> Result<Vec<&Value>, Text> {
         let document = Document::parse(answer).map_err(|error| {
             let before = answer.bytes().take(error.span().map_or(0, |span| span.start));
@@ -219,7 +259,9 @@ impl Homework {
         let set = keys::of(&self.document);
         let given = keys::of(&document.into_mut());
         let is_open = |path: &Path| {
-            path.is_in("homework") || self.choices.iter().any(|choice| choice.path == *path)
+            path.is_in("homework")
+                || path.is_in("seed")
+                || self.choices.iter().any(|choice| choice.path == *path)
         };
         for path in set.keys().chain(given.keys()).filter(|path| !is_open(path)) {
             let key = path.to_string();
@@ -328,6 +370,14 @@ impl Choice {
     /// The permitted values, without quotes.
     pub fn values(&self) -> Vec<String> {
         self.values.iter().map(plain).collect()
+    }
+
+    pub fn offers(&self) -> Vec<Offer> {
+        let offer = |value: &Value| Offer {
+            label: plain(value),
+            text: value.clone().decorated("", "").to_string(),
+        };
+        self.values.iter().map(offer).collect()
     }
 
     fn find(&self, value: &str) -> Option<&Value> {

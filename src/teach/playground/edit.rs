@@ -171,6 +171,10 @@ fn toml(json: &Json) -> Result<Value, String> {
         Json::Array(values) => {
             values.iter().map(toml).collect::<Result<Array, _>>().map(Value::from)
         }
-        Json::Null | Json::Object(_) => Err("a value is a text, a number or a list".to_owned()),
+        Json::Object(keys) => {
+            let pairs = keys.iter().map(|(key, json)| Ok((key.as_str(), toml(json)?)));
+            pairs.collect::<Result<InlineTable, String>>().map(Value::from)
+        }
+        Json::Null => Err("a value is a text, a number, a list or a table".to_owned()),
     }
 }

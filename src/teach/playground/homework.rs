@@ -1,37 +1,62 @@
-//! Homework in the playground: a panel with the task, a menu for each choice, and the mark.
+//! Homework in the playground: the task, a menu for each choice, and the mark. `js/homework.js`
+//! draws them.
 //!
-//! The teacher's file is the text that the page was made from. So neither an edit nor a link can
-//! change the task.
+//! The teacher's file travels beside the answer, in the page and in its links. So no edit can
+//! change the task, and the page marks an answer as `faultline mark` does.
 
 use faultline_run_report::Text;
 use faultline_run_report::player::{Texts, texts_of};
-use minijinja::{Environment, context};
 use serde::{Deserialize, Serialize};
 
 use super::{PlayRequest, respond};
-use crate::homework::{Homework, Mark};
+use crate::homework::{Homework, Mark, Offer, Part};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MarkRequest {
+    /// The teacher's file.
     homework: String,
     /// The answer.
     text: String,
-    /// The name and the value of a choice to make first.
-    choose: Option<(String, String)>,
 }
 
 #[derive(Serialize)]
 struct MarkResponse {
-    text: String,
     mark: Mark,
     /// The reason of the mark, by language.
     reasons: Option<Texts>,
+    /// It is `None` if the teacher's file is no homework.
+    sheet: Option<Sheet>,
 }
 
-impl MarkResponse {
-    fn new(mark: Mark, text: String) -> MarkResponse {
-        MarkResponse { reasons: mark.reason.as_ref().map(texts_of), text, mark }
+/// A task, and an answer to it.
+#[derive(Serialize)]
+pub(super) struct Sheet {
+    /// The teacher's file.
+    homework: String,
+    task: Texts,
+    seeds: u64,
+    /// The name of each choice, and its values.
+    menus: Vec<(String, Vec<Offer>)>,
+    /// With these, the page makes a choice without waiting for a response.
+    answer: Vec<Part>,
+}
+
+impl Sheet {
+    /// Returns `None` unless `file` is homework.
+    pub(super) fn of(file: &str, answer: &str) -> Option<Sheet> {
+        Some(Sheet::new(&Homework::parse("", file).ok()??, file, answer))
+    }
+
+    fn new(homework: &Homework, file: &str, answer: &str) -> Sheet {
+        let menus = homework.choices.iter().map(|choice| (choice.name.clone(), choice.offers()));
+        Sheet {
+            homework: file.to_owned(),
+            task: homework.task.clone(),
+            seeds: homework.seeds,
+            menus: menus.collect(),
+            answer: homework.parts(answer),
+        }
     }
 }
 
@@ -41,7 +66,7 @@ impl MarkResponse {
 /// If the request is neither.
 pub fn respond_in_json(name: &str, file: &str, request: &[u8]) -> serde_json::Result<String> {
     match serde_json::from_slice::<MarkRequest>(request) {
-        Ok(request) => serde_json::to_string(&mark(request)),
+        Ok(request) => serde_json::to_string(&mark(&request)),
         Err(_) => serde_json::to_string(&respond(
             name,
             file,
@@ -50,20 +75,10 @@ pub fn respond_in_json(name: &str, file: &str, request: &[u8]) -> serde_json::Re
     }
 }
 
-fn mark(MarkRequest { homework, text, choose }: MarkRequest) -> MarkResponse {
-    let Ok(Some(homework)) = Homework::parse("", &homework) else {
-        return MarkResponse::new(Mark::rejected(Text::plain("mark-no-task")), text);
+fn mark(MarkRequest { homework: file, text }: &MarkRequest) -> MarkResponse {
+    let (mark, sheet) = match Homework::parse("", file) {
+        Ok(Some(homework)) => (homework.mark(text), Some(Sheet::new(&homework, file, text))),
+        Ok(None) | Err(_) => (Mark::rejected(Text::plain("mark-no-task")), None),
     };
-    let text =
-        choose.and_then(|(name, value)| homework.choose(&text, &name, &value)).unwrap_or(text);
-    MarkResponse::new(homework.mark(&text), text)
-}
-
-/// The panel as HTML. It is empty unless `text` is homework.
-pub(super) fn panel(text: &str) -> Result<String, minijinja::Error> {
-    let Ok(Some(homework)) = Homework::parse("", text) else { return Ok(String::new()) };
-    let choices: Vec<_> =
-        homework.choices.iter().map(|choice| (choice.name.clone(), choice.values())).collect();
-    let values = context! { task => &homework.task, seeds => homework.seeds, choices };
-    Environment::new().render_named_str("homework.html", include_str!("homework.html"), values)
+    MarkResponse { reasons: mark.reason.as_ref().map(texts_of), mark, sheet }
 }

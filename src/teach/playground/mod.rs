@@ -7,6 +7,7 @@
 
 mod challenges;
 mod edit;
+mod hint;
 mod homework;
 
 use std::io::Write as _;
@@ -22,6 +23,7 @@ use faultline_scenario::{Affected, Scenario, Target, Workload};
 use faultline_world::Time;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
+pub use hint::Hint;
 pub use homework::respond_in_json;
 use minijinja::context;
 use minijinja::value::Serde;
@@ -88,6 +90,8 @@ pub struct RunResult {
     pub is_bug: bool,
     /// It is `None` unless the scenario is a challenge.
     pub attempt: Option<Attempt>,
+    /// It is `None` unless the scenario is the first one, with the faults that hints suggest.
+    pub hint: Option<Hint>,
     /// The worst thing that happened, and the settings that would have prevented it.
     pub account: Option<Told>,
     pub settings: Settings,
@@ -164,6 +168,13 @@ fn records(scenario: &Scenario) -> u64 {
 }
 
 fn play(scenario: &Scenario, text: &str, at: Option<u64>, is_about_order: bool) -> Played {
+    let faults = Vec::from_iter(scenario.variants[0].faults.iter().map(|fault| Fault {
+        action: fault.text.0.clone(),
+        target: fault.text.1.clone(),
+        line: fault.line,
+        ends: ends(fault.action.subject()),
+    }));
+
     let mut tabs = Vec::new();
     let mut runs = Vec::new();
     for variant in 0..scenario.variants.len() {
@@ -184,19 +195,13 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>, is_about_order: bool) 
                 && report.metrics.total(Harm::WriteOutage).amount == 0,
             is_bug: report.conclusion.unexpected_defect().is_some(),
             attempt: Attempt::of(scenario, &report),
+            hint: Hint::of(scenario, &faults, &report, &outcome),
             account: report.explanations.first().map(player::told),
             settings: report.settings,
         });
     }
 
-    let first = &scenario.variants[0];
-    let faults = first.faults.iter().map(|fault| Fault {
-        action: fault.text.0.clone(),
-        target: fault.text.1.clone(),
-        line: fault.line,
-        ends: ends(fault.action.subject()),
-    });
-    Played { tabs, runs, seed: scenario.seed, load: edit::Load::of(text), faults: faults.collect() }
+    Played { tabs, runs, seed: scenario.seed, load: edit::Load::of(text), faults }
 }
 
 /// The text of a target that names its machines directly, and not by a role or a place.
@@ -266,13 +271,15 @@ pub fn address(text: &str) -> String {
     format!("#//{}", letters.collect::<String>())
 }
 
-/// Renders the page with its first run. `name` is the name of the file that it saves. Without a
-/// `site`, the page asks its server for runs.
+/// Renders the page with its first run. `name` is the name of the file that it saves, and
+/// `source` is that file before any option changed it. Without a `site`, the page asks its server
+/// for runs.
 ///
 /// # Errors
 /// Only if the built-in template is broken.
 pub fn page(
     name: &str,
+    source: &str,
     mut first: PlayResponse,
     site: Option<&Site>,
 ) -> Result<String, minijinja::Error> {
@@ -283,10 +290,16 @@ pub fn page(
     };
 
     let is_default = first.text == PLAYGROUND;
-    let homework = homework::panel(&first.text)?;
-    let first =
-        serde_json::to_string(&first).expect("a response has string keys and finite numbers");
-    let challenges = serde_json::to_string(&challenges::CHALLENGES).expect("they are texts");
+    let data = [
+        page::embedded("first", &first),
+        page::embedded("sheet", &homework::Sheet::of(source, &first.text)),
+        page::embedded("challenges", &challenges::CHALLENGES),
+    ];
+    let progress: &[(&str, &str)] = modules!("../lesson/js": progress);
+    let modules: &[(&str, &str)] = modules!(
+        "js": data words server module packing consequence undo scenario homework link faults
+            challenges hint selection settings result main
+    );
     let origin = Origin {
         input: faultline_run_report::Text::plain("origin-playground"),
         command: match site {
@@ -301,18 +314,12 @@ pub fn page(
         is_default,
         is_bilingual => true,
         phrases => include_str!("words.json"),
-        challenges,
+        data => data.concat(),
         site => site.map(Serde),
         worker => script::link(modules!("js": wasm worker)),
-        script => script::link(modules!(
-            "js": data words server module packing consequence scenario link faults challenges hint
-                selection settings result homework main
-        )),
+        script => script::link(&[progress, modules].concat()),
         player => player::html(&tabs, 0),
-        // Nothing in the data may end the script that holds them.
-        first => first.replace("</", "<\\/"),
         name,
-        homework,
     };
     page::render(include_str!("play.html"), &origin, values)
 }

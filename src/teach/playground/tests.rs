@@ -177,3 +177,35 @@ fn a_headline_counts_all_lost_records_in_both_languages() {
     assert!(headline["en"].contains("12 records lost"), "{headline:?}");
     assert!(headline["zh"].contains("丢失了 12 条"), "{headline:?}");
 }
+
+/// The hint after these faults, each of which is a delay or a power loss at a time.
+fn hint(acks: &str, faults: &[(&str, &str)]) -> Option<Hint> {
+    let mut response = asked(PLAYGROUND, json!({ "set": { "key": "acks", "value": acks } }));
+    for &(action, at) in faults {
+        let keys = match action {
+            "delay" => json!({
+                "at": at, "do": action, "from": "brokers", "to": "broker(1)", "by": "1500ms",
+            }),
+            _ => json!({ "at": at, "do": action, "target": "broker(1)" }),
+        };
+        response = asked(&response.text, json!({ "fault": keys }));
+    }
+    played(&response).runs[0].hint.clone()
+}
+
+#[test]
+fn a_hint_says_only_what_its_run_shows() {
+    let early = [("delay", "2.1s"), ("power-loss", "3.5s")];
+    let late = [("delay", "2.1s"), ("power-loss", "7.9s")];
+
+    assert_eq!(hint("1", &[]), Some(Hint::SlowFollowers));
+    assert_eq!(hint("1", &early[..1]), Some(Hint::CutPower));
+    assert_eq!(hint("1", &early[1..]), Some(Hint::AllCopied));
+    assert_eq!(hint("1", &early), Some(Hint::Lost { alone: vec![8, 9, 10], truncated: vec![] }));
+    assert_eq!(hint("all", &early), Some(Hint::Saved));
+    assert_eq!(
+        hint("1", &late),
+        Some(Hint::Lost { alone: Vec::from_iter(21..24), truncated: Vec::from_iter(0..21) })
+    );
+    assert_eq!(hint("0", &early), None);
+}

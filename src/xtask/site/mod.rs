@@ -68,7 +68,8 @@ impl Site<'_> {
             module: PACKED_MODULE,
             navigation: self.navigation("", "playground")?,
         };
-        let page = playground::page(name, playground::respond(name, "", &request), Some(&site))?;
+        let first = playground::respond(name, "", &request);
+        let page = playground::page(name, text, first, Some(&site))?;
         Ok((format!("{name}.html"), page.into_bytes()))
     }
 

@@ -16,7 +16,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from subprocess import PIPE
-from urllib.parse import urldefrag
+from urllib.parse import urljoin
 
 import pytest
 from playwright.sync_api import expect, sync_playwright
@@ -97,6 +97,8 @@ def page(browser, own_addresses, request):
 
     if request.node.get_closest_marker("missing_files"):
         complaints = [text for text in complaints if "ERR_FILE_NOT_FOUND" not in text]
+    if request.node.get_closest_marker("stopped_server"):
+        complaints = [text for text in complaints if "ERR_CONNECTION_REFUSED" not in text]
     foreign = [url for url in requested if not url.startswith(tuple(own_addresses))]
 
     assert foreign == [], "a page needs the network"
@@ -217,7 +219,7 @@ def play(page, own_addresses):
 
         def start(*arguments):
             server, address = servers.enter_context(playing(*arguments))
-            own_addresses.append(urldefrag(address).url)
+            own_addresses.append(urljoin(address, "/"))
             return Playground(page, address, server)
 
         yield start

@@ -113,3 +113,13 @@ def test_a_consumer_can_be_killed_while_the_logs_are_visible(page, playground):
     assert box(last_log).bottom <= box(page.locator(".deck")).top
 
     solve(playground, [("consumer-1", KILL)])
+
+
+def test_a_reload_keeps_the_solved_challenges(page, playground):
+    playground.open()
+    click(playground, "[name=challenges]")
+    solve(playground, SOLUTIONS[0])
+    click(playground, "[name=harder]")
+
+    page.reload()
+    expect(page.locator(".levels button")).to_have_text(["1✓", "2", "3", "4", "5"])

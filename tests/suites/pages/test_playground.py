@@ -1,14 +1,12 @@
 """Clicks and edits in the playground change the scenario, and the page shows the new run."""
 
 import re
-import signal
-from contextlib import contextmanager
 from itertools import combinations
 
 import pytest
 from playwright.sync_api import expect
 
-from views import Playground, box, current_address, visit
+from views import SMALL_PHONE, box, current_address, visit
 
 ONLY_AN_OUTAGE = re.compile(r"^Write outage of \d+ s, nothing lost$")
 
@@ -114,7 +112,8 @@ def test_the_hint_loses_records_in_two_clicks_and_a_third_saves_them(page, playg
     gone = playground.records("Broker 1", ".ghost")
     assert [name for name in gone if name not in copied] == at_risk
     expect(playground.headline).to_have_text(f"{len(at_risk)} records lost")
-    expect(playground.hint).to_contain_text(", ".join(at_risk))
+    expect(playground.hint).to_contain_text(f"✓: {at_risk[0]}–{at_risk[-1]}. Only Broker 1")
+    expect(playground.hint).not_to_contain_text("Lost later")
 
     follow_hint()
     expect(playground.headline).to_contain_text("nothing lost", ignore_case=True)
@@ -124,6 +123,47 @@ def test_the_hint_loses_records_in_two_clicks_and_a_third_saves_them(page, playg
 
     playground.hint.get_by_text("Try the five challenges").click()
     expect(page.locator(".challenge")).to_be_visible()
+
+
+def test_the_hint_tells_records_without_a_copy_from_truncated_ones(page, playground):
+    playground.open()
+    playground.act("Slow its followers")
+    playground.next_button.click()
+    copied = playground.records("Broker 2")
+    alone = [name for name in playground.records("Broker 1") if name not in copied]
+
+    playground.act("Cut the power")
+    expect(playground.hint).to_contain_text(f"✓: {alone[0]}–{alone[-1]}. Only Broker 1")
+    expect(playground.hint).to_contain_text(f"Lost later: {copied[0]}–{copied[-1]}.")
+    expect(playground.headline).to_contain_text(f"{len(alone + copied)} records lost")
+
+
+def test_the_hint_says_why_a_power_loss_alone_loses_nothing(playground):
+    playground.open()
+    playground.act("Cut the power")
+
+    expect(playground.headline).to_contain_text("nothing lost", ignore_case=True)
+    expect(playground.hint).to_contain_text("a follower had copied every acknowledged record")
+
+
+def test_a_phone_shows_the_hint_with_its_records(page, playground):
+    playground.open(folded=True, **SMALL_PHONE)
+    playground.act("Slow its followers")
+    playground.act("Cut the power")
+
+    lost = playground.cells(".lost").all()
+    assert lost
+    for part in [playground.hint, *lost, page.locator(".board .row", has_text="Broker 2")]:
+        assert 0 <= box(part).top < box(part).bottom <= box(page.locator(".deck")).top
+
+
+def test_a_new_group_reads_every_record(page, playground):
+    playground.open(seconds=5)
+    page.locator("[name=consume]").click()
+    playground.wait_for_run()
+
+    assert 'group = "readers"' in playground.scenario()
+    expect(playground.headline).to_have_text("Nothing lost")
 
 
 def test_the_playground_speaks_chinese(page, playground):
@@ -227,67 +267,17 @@ def test_a_long_run_can_be_stopped(page, playground):
     before = playground.when.text_content()
     short = playground.scenario().replace("rate = 3", "rate = 1000")
 
-    with frozen_simulator(playground):
+    with playground.frozen():
         playground.editor.fill(short.replace("records = 24", "records = 50000"))
         page.locator("[name=stop]").click()
         expect(playground.mistakes).to_contain_text("You stopped this run")
         expect(playground.when).to_have_text(before)
 
     playground.broker(2).click()
-    # Typing would start a run of its own, which would race with that of the click.
-    playground.editor.evaluate("(editor, text) => { editor.value = text; }", short)
+    playground.editor.fill(short)
     playground.act("Kill the process")
     expect(playground.faults).to_contain_text("Crash", use_inner_text=True)
     playground.expect_no_mistakes()
-
-
-@contextmanager
-def frozen_simulator(playground):
-    """No run ends meanwhile, however fast the machine is."""
-    if playground.server:
-        playground.server.send_signal(signal.SIGSTOP)
-        yield
-        playground.server.send_signal(signal.SIGCONT)
-        return
-
-    # A worker that starts now never gets a request, so the page must replace it later.
-    playground.page.evaluate("""() => {
-        window.RealWorker = Worker;
-        window.Worker = class extends RealWorker { postMessage() {} };
-    }""")
-    yield
-    playground.page.evaluate("() => { window.Worker = RealWorker; }")
-
-
-@pytest.fixture
-def homework(page, play, wasm_module, request):
-    if wasm_module:
-        return Playground(page, request.getfixturevalue("site") + "1a-keep-orders.html")
-    return play("1a-keep-orders")
-
-
-def test_homework_is_marked_in_the_playground(page, homework):
-    def expect_mark(result):
-        expect(page.locator("body:not(.busy) .homework")).to_have_attribute("data-result", result)
-
-    homework.open()
-    expect_mark("fail")
-
-    page.locator("[data-choice=acks]").select_option("all")
-    expect_mark("fail")
-
-    page.locator("[data-choice=replication-factor]").select_option("3")
-    expect_mark("pass")
-
-    homework.faults.first.get_by_text("✕").click()
-    expect_mark("rejected")
-
-    # A link must not turn the changed scenario into the task.
-    visit(page, current_address(page))
-    expect_mark("rejected")
-
-    page.locator("[name=restart]").click()
-    expect_mark("fail")
 
 
 def test_the_playground_opens_with_its_main_actions(page, playground):

@@ -1,6 +1,8 @@
 """Names for the parts of the player and the playground, and for what a visitor does with them."""
 
 import re
+import signal
+from contextlib import contextmanager
 from types import SimpleNamespace
 
 from playwright.sync_api import expect
@@ -168,6 +170,27 @@ class Playground(Player):
 
     def wait_for_run(self):
         expect(self.page.locator("body")).not_to_contain_class("busy")
+
+    @contextmanager
+    def frozen(self):
+        """No run and no mark ends meanwhile, however fast the machine is."""
+        if self.server:
+            self.server.send_signal(signal.SIGSTOP)
+            yield
+            self.server.send_signal(signal.SIGCONT)
+            return
+
+        # A worker never gets its request, so the page must replace it later.
+        self.page.evaluate("""() => {
+            window.realPostMessage = Worker.prototype.postMessage;
+            Worker.prototype.postMessage = () => {};
+        }""")
+        yield
+        self.page.evaluate("() => { Worker.prototype.postMessage = realPostMessage; }")
+
+    def stop_server(self):
+        self.server.kill()
+        self.server.wait()
 
     def expect_no_mistakes(self):
         expect(self.mistakes).to_have_js_property("hidden", True)

@@ -50,7 +50,14 @@ fn answer(text: &str, choices: &str) -> String {
     let choices =
         choices.split(' ').map(|choice| choice.split_once('=').expect("a key and a value"));
     choices.fold(text.to_owned(), |text, (name, value)| {
-        homework.choose(&text, name, value).expect("it is a choice")
+        let choice = homework.choices.iter().find(|it| it.name == name).expect("it is a choice");
+        let offer =
+            choice.offers().into_iter().find(|it| it.label == value).expect("it is offered");
+
+        let mut parts = homework.parts(&text);
+        let part = parts.iter_mut().find(|part| part.choice.as_deref() == Some(name));
+        part.expect("the text has the key").text = offer.text;
+        parts.into_iter().map(|part| part.text).collect()
     })
 }
 
@@ -98,7 +105,6 @@ fn a_right_answer_is_rejected_if_it_changes_anything_else() {
     for (change, reason) in [
         ((faults, ""), "`fault.1.at` may not be removed"),
         (("records = 12", "records = 1"), "`workload.1.records` must stay 12"),
-        (("[homework]", "seed = 7\n[homework]"), "`seed` may not be added"),
         (("[expect]", "[matrix]\nacks = []\n[expect]"), "`matrix.acks` may not be added"),
         (("acked = 12, lost = 0", ""), "`expect.*.acked` may not be removed"),
         (("rate = 6", "rate = 6\ncommand = \"false\""), "`workload.1.command` may not be added"),
@@ -214,20 +220,41 @@ fn mistakes_of_the_teacher_are_named() {
 }
 
 #[test]
+fn the_seed_of_an_answer_changes_no_mark() {
+    let homework = homework(FIRST);
+    for text in [FIRST.to_owned(), answer(FIRST, ANSWERS[0].0)] {
+        let seeded = changed(&text, ("[homework]", "seed = 7\n[homework]"));
+        assert_eq!(homework.mark(&seeded), homework.mark(&text));
+    }
+}
+
+#[test]
+fn the_parts_of_an_answer_are_its_text_in_any_layout() {
+    let homework = homework(FIRST);
+    let text = "# 注释\r\nworkload = [{ acks = -1 }]\r\n[[topic]]\nreplication-factor = 9\n";
+    let parts = homework.parts(text);
+    assert_eq!(String::from_iter(parts.iter().map(|part| part.text.as_str())), text);
+
+    let chosen = parts.iter().filter(|part| part.choice.is_some());
+    let chosen = Vec::from_iter(chosen.map(|part| (part.text.as_str(), part.label.as_deref())));
+    assert_eq!(chosen, [("-1", Some("all")), ("9", None)]);
+    assert_eq!(homework.parts("[[").len(), 1);
+}
+
+#[test]
 fn the_playground_marks_its_own_edits() {
     let ask = |request: Value| -> Value {
         let response = respond_in_json("homework", "", request.to_string().as_bytes())
             .expect("it is a request");
         serde_json::from_str(&response).expect("it is JSON")
     };
-    let half =
-        ask(json!({"homework": FIRST, "text": FIRST, "choose": ["replication-factor", "3"]}));
-    assert_eq!(half["mark"]["result"], "fail");
+    let half = answer(FIRST, "replication-factor=3");
+    assert_eq!(ask(json!({"homework": FIRST, "text": half}))["mark"]["result"], "fail");
     for (edit, result) in [
         (json!({"set": {"key": "acks", "value": "all"}}), "pass"),
         (json!({"remove": 2}), "rejected"),
     ] {
-        let edited = ask(json!({"text": half["text"], "edit": edit}));
+        let edited = ask(json!({"text": half, "edit": edit}));
         assert_eq!(
             ask(json!({"homework": FIRST, "text": edited["text"]}))["mark"]["result"],
             result

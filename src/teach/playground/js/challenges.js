@@ -1,5 +1,6 @@
 // The panel of the challenges. It shows the simulator's ruling, see ../challenges/mod.rs.
 import { embedded, find, make } from '../../../report/run-report/script/dom.js';
+import { recall, remember } from '../../lesson/js/progress.js';
 import { current } from './data.js';
 import { begin, player } from './scenario.js';
 import { say } from './words.js';
@@ -8,8 +9,7 @@ import { say } from './words.js';
 const CHALLENGES = embedded('#challenges');
 const panel = find('.challenge', HTMLElement);
 const levels = CHALLENGES.map(() => make('button'));
-/** The names of the challenges that were solved since the page was loaded. */
-const solved = new Set();
+const solved = new Set(recall().challenges);
 let shownIndex = -1;
 /** The last scenario that was no challenge. */
 let ownText = '';
@@ -44,7 +44,10 @@ export function drawChallenge() {
 
   const { challenge, standing } = attempt;
   const isSolved = standing === 'solved';
-  if (isSolved) solved.add(challenge);
+  if (isSolved && !solved.has(challenge)) {
+    solved.add(challenge);
+    remember({ challenges: [...new Set([...recall().challenges, challenge])] });
+  }
 
   const index = CHALLENGES.findIndex(({ name }) => name === challenge);
   const hint = find('details', HTMLDetailsElement, panel);

@@ -13,6 +13,7 @@ import { embedded } from '../../../report/run-report/script/dom.js';
  *
  * @typedef {{ text: string, edit?: Edit, at?: number }} PlayRequest
  * @typedef {{ text: string, played?: Played, mistakes?: { text: string, line: number } }} PlayResponse
+ * @typedef {{ step: string, alone?: number[], truncated?: number[] }} Hint
  * @typedef {{ action: string, target: string, line: number, ends?: [string, string] }} Fault
  */
 
@@ -31,14 +32,15 @@ import { embedded } from '../../../report/run-report/script/dom.js';
  * @property {boolean} is_harmless
  * @property {boolean} is_bug
  * @property {{ challenge: string, standing: string } | null} attempt
+ * @property {Hint | null} hint
  * @property {Record<string, [title: string, lines: string[]]> | null} account
  * @property {{ producers: Record<string, { acks: string }>, topics: Record<string, Record<string, unknown>> }} settings
  */
 
 /**
  * @typedef {object} Simulator
- * @property {(request: PlayRequest) => Promise<PlayResponse>} respond
- * @property {() => void} stop Abandons the current request.
+ * @property {(request: PlayRequest | { homework: string, text: string }) => Promise<any>} respond
+ * @property {() => void} stop Abandons the current request, whose promise is then rejected.
  */
 
 /** The scenario that the page shows, and its runs. @type {{ text: string, played: Played }} */

@@ -1,46 +1,44 @@
-// Leads a beginner to a loss, and then to the setting that prevents it. What it says of records comes from the run.
+// Words the hint of ../hint.rs, and marks the button that it names.
 import { findAll, make } from '../../../report/run-report/script/dom.js';
 import { beginFirstChallenge } from './challenges.js';
 import { current } from './data.js';
 import { change, player } from './scenario.js';
 import { say } from './words.js';
+/** @import { Hint } from './data.js' */
 /** @import { Target } from './faults.js' */
 
-const LEADER = 'broker(1)';
-const hint = document.querySelector('.hint');
-const first = current.text;
+const element = document.querySelector('.hint');
 
-/** The step that is due, or nothing if the visitor has gone another way. */
-function nextStep() {
-  const { faults, runs } = current.played;
-  const acks = Object.values(runs[0].settings.producers)[0]?.acks;
-  if (!current.text.replace('acks = "all"', 'acks = "1"').startsWith(first)) return '';
-  if (!faults.length) return acks === '1' ? 'slowFollowers' : '';
-  if (faults[0].action !== 'delay' || faults[0].ends?.join() !== `brokers,${LEADER}`) return '';
-  if (faults.length === 1) return acks === '1' ? 'cutPower' : '';
-  if (faults.length > 2 || faults[1].action !== 'power-loss' || faults[1].target !== LEADER) return '';
-  if (acks === '1') return lostRecords().length ? 'lost' : '';
-  return lostRecords().length ? '' : 'saved';
+/** `3, 7–9` @param {number[]} values In ascending order. */
+function ranges(values) {
+  const firsts = values.filter(value => !values.includes(value - 1));
+  const lasts = values.filter(value => !values.includes(value + 1));
+  return firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`)).join(say('comma'));
 }
 
-function lostRecords() {
-  const slots = player.moment.run.map.nodes.flatMap(node => (node.kind === 'producer' ? node.slots : []));
-  return slots.map(track => track[track.length - 1][1]).flatMap(([value, look]) => (look === 'lost' ? value : []));
+/** @param {Hint | null} hint */
+function words(hint) {
+  if (hint?.step !== 'lost') return say(`hint-${hint?.step ?? 'free'}`);
+  const alone = hint.alone?.length ? say('hint-alone', ranges(hint.alone)) : '';
+  const truncated = hint.truncated?.length ? say('hint-truncated', ranges(hint.truncated)) : '';
+  return alone + truncated;
 }
 
 /** @param {Target} selected */
 export function drawHint(selected) {
-  if (!hint) return;
-  const step = nextStep();
-  const text = say(`hint-${step || 'free'}`, lostRecords().join(say('comma')));
+  if (!element) return;
+  const { hint } = current.played.runs[player.moment.tab];
+  const text = words(hint);
+  element.classList.toggle('is-about-records', hint != null && hint.step !== 'slowFollowers');
   // The power must not fail before the followers have fallen behind.
-  if (selected.join() === LEADER && !player.classList.contains('playing'))
-    for (const button of findAll('.act button')) button.classList.toggle('suggested', button.dataset.action === step);
-  if (hint.firstChild?.textContent === text) return;
-  hint.textContent = text;
-  if (step === 'lost') {
-    hint.appendChild(make('button', 'suggested', say('tryAll'))).onclick = () => change({ set: { key: 'acks', value: 'all' } });
-  } else if (step === 'saved') {
-    hint.appendChild(make('button', '', say('challenge'))).onclick = beginFirstChallenge;
+  if (selected.join() === 'broker(1)' && !player.classList.contains('playing'))
+    for (const button of findAll('.act button')) button.classList.toggle('suggested', hint != null && button.dataset.action === hint.step);
+  if (element.firstChild?.textContent === text) return;
+
+  element.textContent = text;
+  if (hint?.step === 'lost') {
+    element.appendChild(make('button', 'suggested', say('tryAll'))).onclick = () => change({ set: { key: 'acks', value: 'all' } });
+  } else if (hint?.step === 'saved') {
+    element.appendChild(make('button', '', say('challenge'))).onclick = beginFirstChallenge;
   }
 }

@@ -1,26 +1,28 @@
 // The page's address holds the scenario, so a link repeats the run. This module opens such links, and copies them.
 import { find, make } from '../../../report/run-report/script/dom.js';
 import { current } from './data.js';
-import { pack, unpack } from './packing.js';
-import { editor, notify, player, run, setText } from './scenario.js';
+import { ownHomework } from './homework.js';
+import { unpack } from './packing.js';
+import { addressOf, editor, notify, player, run, setText } from './scenario.js';
+import { amend, entry } from './undo.js';
 import { say } from './words.js';
 
 /** Shows the scenario in the address. If there is none, the address gets that of the page. */
 export async function openLink() {
-  // The player may have put the language before the scenario.
-  const letters = location.hash.split('/').slice(2).find(part => part !== 'en' && part !== 'zh');
-  const text = letters ? await unpack(letters).catch(() => null) : current.text;
-  player.address = `/${text == null || !letters ? await pack(current.text) : letters}`;
-  if (text == null) {
-    notify(say('damaged'));
-  } else if (text === current.text) {
-    player.go(player.moment.at);
-  } else {
-    setText(text);
-    await run({ text });
-    if (editor.value !== current.text)
-      notify(say('notRun'));
-  }
+  const parts = location.hash.split('/').slice(2, 4).filter(Boolean);
+  const texts = await Promise.all(parts.map(unpack)).catch(() => null);
+  const [linked = current.text, homework = null] = texts ?? [];
+
+  // After a reload, the history also has a text that could not be run, and so never reached the address.
+  const { depth = 0, text = linked } = entry() ?? {};
+  amend({ depth, text, homework: ownHomework ?? homework });
+  setText(text);
+
+  player.address = await addressOf(linked);
+  if (linked === current.text) player.go(player.moment.at);
+  else await run({ text: linked }, 'notRun');
+  if (!texts) notify(say('damaged'));
+  if (text !== linked && text === entry()?.text) run({ text, at: player.moment.at });
 }
 
 export async function copyLink() {

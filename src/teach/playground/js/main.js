@@ -3,11 +3,13 @@
 import { find, make } from '../../../report/run-report/script/dom.js';
 import { drawChallenge, listenToChallenges } from './challenges.js';
 import { current } from './data.js';
+import { listenToHomework } from './homework.js';
 import { copyLink, openLink } from './link.js';
 import { drawResult, drawSchedule } from './result.js';
-import { change, editor, OPENING_MICROS, player, run, setText, stopRun } from './scenario.js';
+import { change, edited, editor, listenToTyping, OPENING_MICROS, player, run, setText, stopRun } from './scenario.js';
 import { drawSelection } from './selection.js';
 import { drawSettings, listenToSettings } from './settings.js';
+import { entry, undo } from './undo.js';
 import { say } from './words.js';
 
 /** @param {string} name */
@@ -20,7 +22,10 @@ function draw() {
   drawSchedule();
   drawSettings();
   button('seed').textContent = say('seed', current.played.seed);
-  button('undo').disabled = !history.state?.depth;
+}
+
+function drawUndo() {
+  button('undo').disabled = !entry()?.depth;
 }
 
 let restTimer = 0;
@@ -36,7 +41,8 @@ function loadRecordsInView() {
   const isOutside = (from > 0 && !log.has(from)) || (to < log_end && log.has(to - 1));
   if (!isOutside) return;
   restTimer = setTimeout(() => {
-    if (player.classList.contains('playing')) return;
+    const isChanging = document.body.classList.contains('busy') || entry()?.text !== current.text;
+    if (isChanging || player.classList.contains('playing')) return;
     loadedAt = at;
     run({ text: current.text, at });
   }, 300);
@@ -44,29 +50,30 @@ function loadRecordsInView() {
 
 listenToChallenges();
 listenToSettings();
+listenToTyping();
+listenToHomework();
 button('seed').onclick = () => change({ set: { key: 'seed', value: current.played.seed + 1 } });
 button('share').onclick = copyLink;
 button('stop').onclick = stopRun;
-button('undo').onclick = () => history.back();
-button('save').onclick = () => {
+button('undo').onclick = undo;
+button('save').onclick = async () => {
+  await edited();
   const link = make('a');
   link.download = `${editor.dataset.name}.toml`;
   link.href = URL.createObjectURL(new Blob([editor.value], { type: 'application/toml' }));
   link.click();
   URL.revokeObjectURL(link.href);
 };
-let typingTimer = 0;
-editor.oninput = () => {
-  clearTimeout(typingTimer);
-  typingTimer = setTimeout(() => run({ text: editor.value, at: player.moment.at }), 400);
-};
-addEventListener('popstate', ({ state }) => {
-  // A link that is pasted into this tab has no state.
-  if (state?.text == null) openLink();
-  else if (state.text !== current.text) {
-    setText(state.text);
-    run({ text: state.text, at: state.at });
+for (const type of ['input', 'text']) editor.addEventListener(type, drawUndo);
+addEventListener('popstate', () => {
+  const earlier = entry();
+  // A link that is pasted into this tab has no entry.
+  if (!earlier) {
+    openLink();
+    return;
   }
+  setText(earlier.text);
+  run({ text: earlier.text, at: earlier.at });
 });
 // Each frame draws the controls again, so time must stand still before one of them is used.
 for (const type of ['pointerdown', 'keydown']) {
@@ -82,6 +89,7 @@ player.addEventListener('moment', () => {
 
 editor.value = current.text;
 const firstLoss = player.moment.run.changes.find(c => c.kind === 'lost' && c.value === player.moment.run.about?.value);
-if (/^(#\/\/(en|zh))?$/.test(location.hash)) player.go(firstLoss?.at ?? OPENING_MICROS);
+if (/^(#\/)?$/.test(location.hash)) player.go(firstLoss?.at ?? OPENING_MICROS);
 draw();
+drawUndo();
 openLink();

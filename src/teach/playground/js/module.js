@@ -17,14 +17,16 @@ export function moduleSimulator(url) {
   const loading = load(url).catch(error => error);
   /** @type {Worker | null} */
   let worker = null;
-  let isBusy = false;
+  /** Rejects the request that the worker is busy with. @type {((error: Error) => void) | null} */
+  let abandon = null;
 
   // A run cannot be interrupted, so this ends its worker.
   function stop() {
-    if (!isBusy) return;
+    if (!abandon) return;
     worker?.terminate();
     worker = null;
-    isBusy = false;
+    abandon(new Error(say('stopped')));
+    abandon = null;
   }
 
   return {
@@ -40,9 +42,9 @@ export function moduleSimulator(url) {
       stop();
       return new Promise((resolve, reject) => {
         worker ??= new Worker(script);
-        isBusy = true;
+        abandon = reject;
         worker.onmessage = ({ data: { response, error } }) => {
-          isBusy = false;
+          abandon = null;
           if (error == null) resolve(JSON.parse(response));
           else reject(new Error(say('failed', error)));
         };

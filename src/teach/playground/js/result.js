@@ -27,7 +27,11 @@ export function drawSchedule() {
     if (start) when.onclick = () => player.go(start.at);
     const remove = make('button', '', '✕');
     remove.setAttribute('aria-label', say('remove', text));
-    remove.onclick = () => change({ remove: index });
+    remove.onclick = () => {
+      // The other faults get new numbers, so none can be removed until the list is drawn again.
+      for (const other of document.querySelectorAll('.schedule li button')) other.setAttribute('disabled', '');
+      change({ remove: index });
+    };
     const item = make('li');
     item.append(when, make('span', '', text), remove);
     return item;

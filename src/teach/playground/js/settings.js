@@ -34,13 +34,19 @@ export function drawSettings() {
     find(`[name=${name}]`, HTMLInputElement, form).value = String(value ?? '');
 }
 
+/** An empty field stands for the default. @param {HTMLInputElement | HTMLSelectElement} field */
+function settingOf(field) {
+  if (field.value === '') return null;
+  if (field instanceof HTMLInputElement) return field.valueAsNumber;
+  return field.name === 'acks' ? field.value : JSON.parse(field.value);
+}
+
 export function listenToSettings() {
   form.onsubmit = event => event.preventDefault();
   form.onchange = ({ target }) => {
     if (!(target instanceof HTMLInputElement || target instanceof HTMLSelectElement) || !target.reportValidity())
       return;
-    const { name, value } = target;
-    change({ set: { key: name, value: value === '' ? null : name === 'acks' ? value : JSON.parse(value) } });
+    change({ set: { key: target.name, value: settingOf(target) } });
   };
   const start = () => ({
     topic: Object.keys(current.played.runs[0].settings.topics)[0],
@@ -48,6 +54,7 @@ export function listenToSettings() {
   });
   find('[name=produce]', HTMLElement).onclick = () =>
     change({ workload: { kind: 'produce', ...start(), records: 12, rate: 3, acks: menu('acks').value || 'all' } });
+  // By default, a new group would skip all records that were written before it started.
   find('[name=consume]', HTMLElement).onclick = () =>
-    change({ workload: { kind: 'consume', ...start(), group: 'readers' } });
+    change({ workload: { kind: 'consume', ...start(), group: 'readers', config: { 'auto.offset.reset': 'earliest' } } });
 }
