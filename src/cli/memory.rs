@@ -8,10 +8,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use anyhow::ensure;
+use faultline_config::ProducerConfig;
 use faultline_runner::pool::cores;
-use faultline_scenario::{Scenario, Variant};
+use faultline_scenario::{ProduceLoad, Scenario, Variant};
+use rustix::process::{Resource, getrlimit};
 
 use super::inform;
 
@@ -24,16 +27,31 @@ const RECORD_BYTES: f64 = 650.0;
 const READ_BYTES: f64 = 700.0;
 /// A simulated disk does not store the padding of a value, so one copy takes only this much.
 const COPY_BYTES: f64 = 40.0;
-/// The events and the frames of a record, until a run has too many to keep them.
-const EARLY_RECORD_BYTES: f64 = 2_500.0;
-const EARLY_RECORDS: f64 = 100_000.0;
+/// The further cost of each copy of a batch. At a low rate, every record has a batch of its own.
+const BATCH_COPY_BYTES: f64 = 450.0;
+/// The events and the frames of a record and of a batch, until a run has too many to keep them.
+const EARLY_RECORD_BYTES: f64 = 600.0;
+const EARLY_BATCH_BYTES: f64 = 2_300.0;
+const EARLY_COUNT: f64 = 100_000.0;
 /// The copies of the value that a producer is just sending.
 const VALUE_COPIES: f64 = 3.0;
 /// Parallel runs leave the rest of a machine's memory to its other programs, and to the errors of
 /// the estimate.
 const USABLE_SHARE: f64 = 0.75;
 /// The estimate is rough, so only a run that exceeds the machine by this factor is refused.
-const REFUSED_FROM: f64 = 3.0;
+const REFUSED_FROM: f64 = 1.5;
+/// `ulimit -v` also counts address space that holds no memory: the program's code, what each thread
+/// reserves, and the unused part of growing tables.
+const RESERVED_ADDRESSES: f64 = 400e6;
+const ADDRESSES_PER_BYTE: f64 = 1.5;
+
+/// The memory that all runs of this process have together.
+#[derive(Clone, Copy)]
+struct Available {
+    bytes: f64,
+    /// It comes before the number in a sentence.
+    source: &'static str,
+}
 
 /// The peak of one run, in bytes, by what it grows with.
 #[derive(Default)]
@@ -44,11 +62,11 @@ struct Estimate {
     values: f64,
 }
 
-/// Fails for a run that needs several times the memory of this machine.
+/// Fails for a run that clearly needs more memory than there is.
 pub(crate) fn ensure_possible(scenario: &Scenario, variant: &Variant) -> anyhow::Result<()> {
-    let Some(machine) = *MACHINE_BYTES else { return Ok(()) };
+    let Some(available) = *AVAILABLE else { return Ok(()) };
     let run = estimate(scenario, variant);
-    ensure!(run.bytes() < REFUSED_FROM * machine, shortage(&scenario.name, &run, machine));
+    ensure!(run.may_start_with(available.bytes), shortage(&scenario.name, &run, available));
     Ok(())
 }
 
@@ -59,7 +77,7 @@ pub fn fitting_jobs<'a>(
     wanted: Option<u16>,
 ) -> u16 {
     let jobs = wanted.unwrap_or_else(|| u16::try_from(cores()).unwrap_or(u16::MAX));
-    let Some(machine) = *MACHINE_BYTES else { return jobs };
+    let Some(available) = *AVAILABLE else { return jobs };
     let estimates = variants
         .into_iter()
         .map(|(scenario, variant)| (scenario, estimate(scenario, &scenario.variants[variant])));
@@ -67,9 +85,9 @@ pub fn fitting_jobs<'a>(
         return jobs;
     };
 
-    let fitting = run.fitting_into(machine).min(jobs);
-    if run.bytes() > machine {
-        inform(&format!("warning: {}", shortage(&scenario.name, &run, machine)));
+    let fitting = run.fitting_into(available.bytes).min(jobs);
+    if run.bytes() > available.bytes {
+        inform(&format!("warning: {}", shortage(&scenario.name, &run, available)));
     } else if fitting < jobs && wanted.is_some() {
         inform(&format!("note: only {fitting} of {jobs} runs at a time fit into the memory"));
     }
@@ -77,12 +95,12 @@ pub fn fitting_jobs<'a>(
 }
 
 /// Says what to do about a run that does not fit into this machine.
-fn shortage(name: &str, run: &Estimate, machine_bytes: f64) -> String {
+fn shortage(name: &str, run: &Estimate, available: Available) -> String {
     format!(
-        "a run of {name} may need about {:.1} GB of memory, and this machine has {:.1} GB. \
-         Lower {}.",
+        "a run of {name} may need about {:.1} GB of memory, and {} {:.1} GB. Lower {}.",
         run.bytes() / 1e9,
-        machine_bytes / 1e9,
+        available.source,
+        available.bytes / 1e9,
         run.costliest_keys()
     )
 }
@@ -90,6 +108,10 @@ fn shortage(name: &str, run: &Estimate, machine_bytes: f64) -> String {
 impl Estimate {
     fn bytes(&self) -> f64 {
         RUN_BYTES + self.machines + self.replicas + self.records + self.values
+    }
+
+    fn may_start_with(&self, available_bytes: f64) -> bool {
+        self.bytes() < REFUSED_FROM * available_bytes
     }
 
     /// The number of such runs that a machine can have at a time. It is at least one.
@@ -112,7 +134,8 @@ impl Estimate {
 
 /// It assumes that retention deletes nothing.
 fn estimate(scenario: &Scenario, variant: &Variant) -> Estimate {
-    let machines = f64::from(variant.cluster.brokers) + variant.workloads.len() as f64;
+    let brokers = f64::from(variant.cluster.brokers);
+    let machines = brokers + variant.workloads.len() as f64;
     let mut bytes = Estimate { machines: machines * PROCESS_BYTES, ..Estimate::default() };
 
     let mut copies: f64 = 1.0;
@@ -122,7 +145,14 @@ fn estimate(scenario: &Scenario, variant: &Variant) -> Estimate {
         copies = copies.max(replicas);
     }
 
+    if variant.workloads.iter().any(|client| client.membership().is_some()) {
+        let groups = &variant.cluster.config.groups;
+        let replicas = f64::from(groups.offsets_topic_replication_factor).min(brokers);
+        bytes.replicas += f64::from(groups.offsets_topic_num_partitions) * replicas * REPLICA_BYTES;
+    }
+
     let mut all_records = 0.0;
+    let mut all_batches = 0.0;
     let mut all_reads = 0.0;
     for (topic, load, config) in variant.producers() {
         let mut records = load.records as f64;
@@ -134,6 +164,7 @@ fn estimate(scenario: &Scenario, variant: &Variant) -> Estimate {
 
         let (writes, reads) = writes_and_reads(variant, topic);
         all_records += records * writes as f64;
+        all_batches += records * writes as f64 / records_per_batch(variant, topic, load, config);
         all_reads += records * reads as f64;
 
         // An outage fills the producer's buffer with whole values.
@@ -141,10 +172,33 @@ fn estimate(scenario: &Scenario, variant: &Variant) -> Estimate {
         bytes.values += (records * value).min(config.buffer_memory as f64) + VALUE_COPIES * value;
     }
 
-    bytes.records = all_records.min(EARLY_RECORDS) * EARLY_RECORD_BYTES
+    bytes.records = all_records.min(EARLY_COUNT) * EARLY_RECORD_BYTES
+        + all_batches.min(EARLY_COUNT) * EARLY_BATCH_BYTES
         + all_records * (RECORD_BYTES + copies * COPY_BYTES)
+        + all_batches * copies * BATCH_COPY_BYTES
         + all_reads * READ_BYTES;
     bytes
+}
+
+/// A batch has the records that arrive while it lingers, as far as they fit.
+fn records_per_batch(
+    variant: &Variant,
+    topic: &str,
+    load: &ProduceLoad,
+    config: &ProducerConfig,
+) -> f64 {
+    let fitting = config.batch_size as f64 / load.value_bytes as f64;
+    let Some(rate) = load.rate else { return fitting.max(1.0) };
+
+    // Records without a key stick to one partition until its batch is sent.
+    let partitions =
+        variant.topics.iter().find(|it| it.name == topic).map_or(1, |it| it.partitions);
+    let open_batches = load.keys.map_or(1.0, |keys| (keys as f64).min(partitions.into()));
+
+    // Even without `linger.ms`, records gather while earlier requests are in flight.
+    let wait = config.linger.max(Duration::from_millis(1));
+    let arriving = rate.records_per_second() * wait.as_secs_f64() / open_batches;
+    arriving.min(fitting).max(1.0)
 }
 
 /// How often one record of a topic is written and read. Each stage writes it once more.
@@ -167,7 +221,16 @@ fn writes_and_reads(variant: &Variant, topic: &str) -> (usize, usize) {
     (topics.len(), readers.len())
 }
 
-static MACHINE_BYTES: LazyLock<Option<f64>> = LazyLock::new(machine_bytes);
+static AVAILABLE: LazyLock<Option<Available>> = LazyLock::new(available);
+
+fn available() -> Option<Available> {
+    let of_machine = machine_bytes().map(|bytes| Available { bytes, source: "this machine has" });
+    let of_process = getrlimit(Resource::As).current.map(|addresses| Available {
+        bytes: (addresses as f64 - RESERVED_ADDRESSES).max(0.0) / ADDRESSES_PER_BYTE,
+        source: "`ulimit -v` leaves it",
+    });
+    of_machine.into_iter().chain(of_process).min_by(|a, b| a.bytes.total_cmp(&b.bytes))
+}
 
 /// The memory of this machine, or the lower limit of its container.
 fn machine_bytes() -> Option<f64> {
@@ -196,7 +259,19 @@ mod tests {
         assert_eq!([16e9, 8e9, 7e9, 1e9].map(|machine| large.fitting_into(machine)), [4, 2, 1, 1]);
 
         let too_large = Estimate { replicas: 6e9, ..large };
-        assert!(shortage("a", &too_large, 8e9).ends_with("Lower `partitions`."));
+        let available = Available { bytes: 8e9, source: "this machine has" };
+        assert!(shortage("a", &too_large, available).ends_with("Lower `partitions`."));
+    }
+
+    #[test]
+    fn every_shipped_scenario_fits_into_8_gb() {
+        for shipped in crate::SHIPPED.scenarios {
+            let scenario = faultline_scenario::parse(shipped.name, "", shipped.text).unwrap();
+            for variant in &scenario.variants {
+                let bytes = estimate(&scenario, variant).bytes();
+                assert!(bytes < 8e9 * USABLE_SHARE, "{}: {bytes}", shipped.name);
+            }
+        }
     }
 
     #[test]

@@ -205,6 +205,12 @@ pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     }
     if let Some(inner) = text.trim().strip_prefix("remote(").and_then(|rest| rest.strip_suffix(')'))
     {
+        // A file has two clusters at most. This also keeps the recursion from filling the stack.
+        if inner.trim_start().starts_with("remote(") {
+            let error = ParseError::new(0.."remote(".len(), "`remote` cannot contain `remote`");
+            let error = error.within(text, inner.trim_start());
+            return Err(error.help("for example `remote(broker(1))`"));
+        }
         let remote = target(inner).map_err(|error| error.within(text, inner))?;
         return Ok(Target::Remote(Box::new(remote)));
     }

@@ -37,6 +37,7 @@ mod expression;
 mod faults;
 mod file_kind;
 pub mod hardware;
+mod limits;
 mod machines;
 mod mirror;
 mod model;
@@ -196,6 +197,11 @@ fn read(
     let Origin { name, file, may_open_files } = origin;
     let mut diagnostics =
         if may_open_files { Diagnostics::of_file(Path::new(file)) } else { Diagnostics::default() };
+    limits::check_counts(root, &mut diagnostics);
+    if !diagnostics.is_empty() {
+        return Err(diagnostics.into_error(file, root.file()));
+    }
+
     let draft = draft::read(root, &mut diagnostics);
     resolve::check_axes(&draft, &mut diagnostics);
     let axes = resolve::axes(&draft);
@@ -206,6 +212,7 @@ fn read(
 
     let variants = resolve::variants(&draft, &axes, pins, &faults, &expect, &mut diagnostics);
     resolve::check_faults(&variants, root, &mut diagnostics);
+    limits::check_length(root, &draft, &variants, &mut diagnostics);
     // After a mistake, a mirror may have defaults in place of its own properties.
     if diagnostics.is_empty() {
         mirror::check(&variants, root, &mut diagnostics);

@@ -7,6 +7,7 @@ use faultline_world::sim::{Latency, Ppm};
 
 use super::diagnostics::did_you_mean;
 use super::expression::{ParseError, decimal, duration, nothing_after, term};
+use super::limits;
 use super::vocabulary::{BANDWIDTH_UNITS, DISTRIBUTIONS, names};
 
 /// The largest offset of a clock in either direction. With 20 years, no timestamp is before 1970.
@@ -31,6 +32,17 @@ pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> 
 /// Parses `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)` or `bimodal(0.2ms..0.5ms, 20ms..50ms,
 /// 1%)`.
 pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
+    let latency = distribution(text)?;
+    let longest = match latency {
+        Latency::Fixed(max) | Latency::Uniform { max, .. } => max,
+        Latency::Exponential { mean, .. } => mean,
+        Latency::Bimodal { fast, slow, .. } => fast.1.max(slow.1),
+    };
+    limits::check_duration(longest, text)?;
+    Ok(latency)
+}
+
+fn distribution(text: &str) -> Result<Latency, ParseError> {
     if !text.trim_start().starts_with(|c: char| c.is_ascii_alphabetic()) {
         let (min, max) = durations(text)?;
         return Ok(if min == max { Latency::Fixed(min) } else { Latency::Uniform { min, max } });

@@ -9,8 +9,8 @@ use toml_edit::{Item, TableLike, Value};
 use super::catalogue::{self, Form};
 use super::diagnostics::Diagnostics;
 use super::expression::{self, ParseError};
-use super::quantity;
 use super::vocabulary::names;
+use super::{limits, quantity};
 
 /// The keys at the top of a file that are no tables.
 const TOP_VALUES: [&str; 3] = ["duration", "seed", "calm"];
@@ -306,7 +306,7 @@ impl<'a> Section<'a> {
         name: &str,
         diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<Duration>> {
-        self.time(name, "2s", expression::duration, diagnostics)
+        self.time(name, "2s", limits::duration, diagnostics)
     }
 
     /// Reads a string with a unit of time.

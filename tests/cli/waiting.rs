@@ -339,10 +339,12 @@ fn the_output_does_not_depend_on_the_jobs() {
 
 #[test]
 fn a_scenario_beyond_the_memory_gets_a_warning_before_it_starts() {
-    // A record takes about 770 bytes. The late start keeps the run from really taking that memory.
+    // A record takes about 2,120 bytes. The late start keeps the run from really taking that memory.
     let first_line = |gigabytes: f64| {
-        let records = (gigabytes * 1e9 / 770.0) as u64;
-        let huge = ENDLESS.replace("500000", &records.to_string()) + "start = '24h'\n";
+        let records = (gigabytes * 1e9 / 2_120.0) as u64;
+        let huge =
+            ENDLESS.replace("500000", &records.to_string()).replace("rate = 1", "rate = 200");
+        let huge = huge + "start = '24h'\n";
         let mut running = Running::start("run own.toml", &huge);
 
         let mut line = String::new();
@@ -350,31 +352,34 @@ fn a_scenario_beyond_the_memory_gets_a_warning_before_it_starts() {
         line
     };
 
-    let refusal = first_line(77_000.0);
-    assert!(refusal.starts_with("error: a run of own may need about 77000."), "{refusal}");
+    let refusal = first_line(10_000.0);
+    assert!(refusal.starts_with("error: a run of own may need about 10000."), "{refusal}");
 
     let (_, of_machine) = refusal.split_once("this machine has ").unwrap();
     let gigabytes: f64 = of_machine.split(' ').next().unwrap().parse().unwrap();
-    let warning = first_line(1.5 * gigabytes);
+    let refusal = first_line(1.5 * gigabytes);
+    assert!(refusal.starts_with("error: a run of own may need about"), "{refusal}");
+    let warning = first_line(1.2 * gigabytes);
     assert!(warning.starts_with("warning: a run of own may need about"), "{warning}");
 }
 
 #[test]
-fn a_scenario_of_many_years_gets_a_warning_before_it_starts() {
+fn a_scenario_of_many_months_gets_a_warning_before_it_starts() {
     let crash = "[[fault]]\ndo = 'crash'\ntarget = 'broker(1)'\n";
     let scenarios = [
-        format!("{ENDLESS}{crash}at = '999999h'"),
-        format!("{ENDLESS}{crash}at = '1s'\nfor = '999999h'"),
-        format!("{ENDLESS}start = '999999h'"),
-        ENDLESS.replace("[[topic]]", "duration = '999999h'\n[[topic]]"),
+        format!("{ENDLESS}{crash}at = '2400h'"),
+        format!("{ENDLESS}{crash}at = '1s'\nfor = '2400h'"),
+        format!("{ENDLESS}start = '2400h'"),
+        ENDLESS.replace("[[topic]]", "duration = '2400h'\n[[topic]]"),
     ];
-    for scenario in scenarios {
+    for (scenario, days) in scenarios.into_iter().zip([100, 100, 105, 100]) {
         let mut running = Running::start("run own.toml --jobs 1", &scenario);
         thread::sleep(Duration::from_secs(1));
         running.press_ctrl_c();
 
         let stderr = words(running.child.stderr.take().unwrap());
-        assert!(stderr.contains("warning: own simulates at least 41666 days"), "{stderr}");
+        let warning = format!("warning: own simulates {days} days");
+        assert!(stderr.contains(&warning), "{stderr}");
     }
 }
 

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use faultline_config::{BrokerConfig, ConsumerConfig, GroupProtocol, ReplicaSelector};
+use faultline_config::{
+    BrokerConfig, ConsumerConfig, GroupProtocol, MetadataRecovery, ReplicaSelector,
+};
 use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_scenario::{
@@ -77,6 +79,17 @@ fn may_never_get_response(timeout: Duration, backoff: Duration, round_trip: Dura
     timeout <= first_response_time(round_trip) || backoff > BACKOFF_MAX
 }
 
+/// Whether a consumer closes each connection before it is of use. The timeout of the setup doubles
+/// after each attempt, up to its maximum.
+fn may_never_connect(config: &ConsumerConfig, round_trip: Duration) -> bool {
+    let rebootstraps = config.metadata_recovery_strategy == MetadataRecovery::Rebootstrap;
+    let trigger = config.metadata_recovery_rebootstrap_trigger;
+
+    config.socket_connection_setup_timeout.is_zero()
+        || config.socket_connection_setup_timeout_max <= round_trip
+        || (rebootstraps && trigger <= first_response_time(round_trip))
+}
+
 fn limits_of_consumer(
     variant: &Variant,
     workload: &Workload,
@@ -90,7 +103,9 @@ fn limits_of_consumer(
     let held = if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
     let transfer = largest_fetch_time(variant, workload, config).unwrap_or(Duration::ZERO);
     let timeout = config.request_timeout.saturating_sub(held + transfer);
-    if may_never_get_response(timeout, config.reconnect_backoff, round_trip) {
+    if may_never_get_response(timeout, config.reconnect_backoff, round_trip)
+        || may_never_connect(config, round_trip)
+    {
         limits.push(CLIENT_TIMEOUTS);
     }
 

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::diagnostics::Diagnostics;
 use crate::draft::Draft;
+use crate::limits::PERIOD_MIN;
 use crate::model::{Links, Target};
 use crate::quantity;
 use crate::table::Section;
@@ -300,6 +301,12 @@ impl Cycle {
         let count = section.optional(Section::whole, "count", diagnostics);
 
         let period = period?;
+        if period < PERIOD_MIN {
+            let message = format!("`period` must be at least {PERIOD_MIN:?}");
+            diagnostics.add(&section.span_of("period"), message);
+            return None;
+        }
+
         let duty = duty?;
         let count = count?.map(|count| count.value as u32);
         let cycle = Cycle { period, duty: duty.value, count };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use faultline_config::{BrokerConfig, ConfigError, Scope, TopicConfig};
 
-use super::{AxisValue, CHECKED, apply, origin};
+use super::{AxisValue, CHECKED, apply, coordinators, origin};
 use crate::diagnostics::{Diagnostics, did_you_mean};
 use crate::draft::{Draft, Kind, report_config};
 use crate::expect::{ExpectDraft, contradiction};
@@ -66,8 +66,8 @@ pub(super) fn check_broker_session(config: &BrokerConfig, diagnostics: &mut Diag
     }
 }
 
-/// Reports a transaction timeout above the brokers' limit. A coordinator rejects such a producer
-/// (`TransactionCoordinator.handleInitProducerId`).
+/// Reports a transaction timeout of 0, or above the brokers' limit. A coordinator rejects such a
+/// producer (`TransactionCoordinator.handleInitProducerId`).
 pub(super) fn check_transaction_timeouts(
     draft: &Draft,
     workloads: &[Workload],
@@ -80,24 +80,22 @@ pub(super) fn check_transaction_timeouts(
         let Some(timeout) = workload.transaction_timeout() else { continue };
         let timeout_ms = timeout.as_millis();
         let limit_ms = broker.transactions.timeout_max.as_millis();
-        if timeout_ms > limit_ms {
-            let config =
-                if workload.output().is_some() { &written.output_config } else { &written.config };
-            let span =
-                origin(KEY, Scope::Producer, config, point).unwrap_or_else(|| written.span.clone());
-            diagnostics
-                .add(
-                    &span,
-                    format!(
-                        "`{KEY}` is {timeout_ms}, above the brokers' \
-                    `transaction.max.timeout.ms` of {limit_ms}"
-                    ),
-                )
-                .help(
-                    "initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so \
-                    lower the one or raise the other",
-                );
-        }
+        let (reason, remedy) = if timeout_ms == 0 {
+            ("and the brokers accept only a positive one".to_owned(), "raise it")
+        } else if timeout_ms > limit_ms {
+            let reason = format!("above the brokers' `transaction.max.timeout.ms` of {limit_ms}");
+            (reason, "lower the one or raise the other")
+        } else {
+            continue;
+        };
+
+        let config =
+            if workload.output().is_some() { &written.output_config } else { &written.config };
+        let span =
+            origin(KEY, Scope::Producer, config, point).unwrap_or_else(|| written.span.clone());
+        diagnostics.add(&span, format!("`{KEY}` is {timeout_ms}, {reason}")).help(format!(
+            "initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so {remedy}"
+        ));
     }
 }
 
@@ -182,10 +180,17 @@ fn check_restart(
     for (key, value) in config {
         merged.set(key, value).expect(CHECKED);
     }
-    if let Err(error) = merged.validate() {
+    if let Err(error) = merged.validate().and_then(|()| coordinators::check(&merged)) {
         let span = section.span_of("config");
         report_config(&error, &span, &span, diagnostics);
     }
+}
+
+/// Checks the rules for the brokers' settings that involve more than the form of one value.
+pub(crate) fn check_brokers(cluster: &Cluster, config: &BrokerConfig) -> Result<(), ConfigError> {
+    config.validate()?;
+    coordinators::check(config)?;
+    check_features(cluster, config)
 }
 
 /// Checks that the feature levels allow the cluster's observers and log directories.

@@ -2,9 +2,11 @@
 //! configurations.
 //!
 //! A *point* has one value of each axis. `matrix` finds the axes, `workloads` configures the
-//! clients at a point, and `checks` reports settings that do not fit together.
+//! clients at a point, and `checks` reports settings that do not fit together. `coordinators`
+//! reports those that the model cannot honour.
 
 mod checks;
+mod coordinators;
 mod matrix;
 mod workloads;
 
@@ -17,10 +19,10 @@ use self::checks::{
     check_broker_session, check_client_racks, check_expectations, check_instance_ids,
     check_record_keys, check_registration_time, check_transaction_timeouts,
 };
-pub(super) use self::checks::{check_faults, check_features};
+pub(super) use self::checks::{check_brokers, check_faults, check_features};
 pub(super) use self::matrix::{axes, check_axes};
 use crate::diagnostics::Diagnostics;
-use crate::draft::{Draft, Setting, TopicDraft, find_setting, report_config, to_map};
+use crate::draft::{BrokerDraft, Draft, Setting, TopicDraft, find_setting, report_config, to_map};
 use crate::expect::ExpectDraft;
 use crate::model::{Axis, Cluster, Fault, Topic, Variant};
 use crate::vocabulary::{DEFECTS_AXIS, RELEASE_AXIS};
@@ -104,6 +106,9 @@ fn variant(
     check_instance_ids(draft, &workloads, diagnostics);
     check_record_keys(draft, &config, diagnostics);
     check_transaction_timeouts(draft, &workloads, &config, point, diagnostics);
+    if let Err(error) = coordinators::check_batch_size(&config, &workloads) {
+        report_of_brokers(&error, draft, point, diagnostics);
+    }
     check_broker_session(&config, diagnostics);
     check_registration_time(&draft.cluster, &config, diagnostics);
 
@@ -174,17 +179,20 @@ fn broker_config(
     let mut config =
         release(draft, point).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
     apply(&draft.broker.config, |key, value| config.set(key, value));
-    if let Err(error) = config.validate().and_then(|()| check_features(&draft.cluster, &config)) {
-        report_conflict(
-            &error,
-            Scope::Broker,
-            &draft.broker.config,
-            point,
-            &draft.broker.span,
-            diagnostics,
-        );
+    if let Err(error) = check_brokers(&draft.cluster, &config) {
+        report_of_brokers(&error, draft, point, diagnostics);
     }
     config
+}
+
+fn report_of_brokers(
+    error: &ConfigError,
+    draft: &Draft,
+    point: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) {
+    let BrokerDraft { config, span, .. } = &draft.broker;
+    report_conflict(error, Scope::Broker, config, point, span, diagnostics);
 }
 
 /// Reports a conflict between keys, at the first of them that the file sets.
