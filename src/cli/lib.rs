@@ -37,6 +37,7 @@ pub mod pool;
 mod replay;
 pub mod run;
 mod scenarios;
+pub mod schema;
 mod search;
 pub mod shard;
 mod shell;

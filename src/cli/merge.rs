@@ -9,23 +9,29 @@ use clap::Args;
 use faultline_checker::Signature;
 use faultline_fuzz::campaign::{Campaign, Tally};
 use faultline_fuzz::coverage::Discovery;
-use faultline_fuzz::shard::{Joined, Kept, Plan, REAL_CAMPAIGN, join};
+use faultline_fuzz::shard::{JoinError, Joined, Kept, Plan, REAL_CAMPAIGN, join};
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::page::Neighbours;
+use faultline_scenario::FileKind;
+use faultline_scenario::escape::shell_word;
 use faultline_search_report::campaign::{FailureReport, Report};
 use faultline_search_report::found;
+use faultline_search_report::stored::{StoredCampaign, StoredSearch, Summary};
 use serde::Deserialize;
 
 use super::admission::{admit_whole, consent_option};
 use super::explore::{self, Search};
 use super::fuzz::{exit, incidents, save_example, write_page, write_plain_page};
-use super::{BUILD, Exit, HumanOrJson, announce_report, inform, pool, print};
+use super::{BUILD, Exit, HumanOrJson, announce_report, inform, pool, print, schema, stdout_look};
 
 /// Join the shards of a campaign, and shrink each failure once.
 ///
 /// The result matches one machine's. After `faultline fuzz --shard` it is a page with a section for
 /// each failure, report.json, and scenario files in found/ that reproduce the failures. Shards that
 /// are missing are named with the command that runs them.
+///
+/// If another build of Faultline wrote the shards, the result has only their stored counts and
+/// failures. Nothing is played or shrunk then.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -95,7 +101,12 @@ fn is_shard(path: &Path, plan: &str) -> bool {
 }
 
 pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
-    match plan_of(args)? {
+    let plan = plan_of(args)?;
+    if let Some(build) = other_build(args, plan)? {
+        return merge_stored(args, plan, &build);
+    }
+
+    match plan {
         Campaign::NAME => merge_campaign(args, &read(args)?),
         Search::NAME => {
             let shards = read::<Search>(args)?;
@@ -107,16 +118,73 @@ pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
     }
 }
 
-/// Returns the blocks of all shards. It fails if a block is missing or comes from another build.
+/// The build that wrote one of the shards, unless this build wrote them all.
+fn other_build(args: &MergeArgs, plan: &str) -> anyhow::Result<Option<String>> {
+    #[derive(Deserialize)]
+    struct Head {
+        build: String,
+    }
+
+    for (_, text) in texts(args, plan)? {
+        // `read` reports a head that is not valid.
+        let head = serde_json::from_str::<Head>(text.lines().next().unwrap_or_default());
+        if let Ok(Head { build }) = head
+            && build != BUILD
+        {
+            return Ok(Some(build));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the blocks of all shards. It fails if a block is missing, or if their builds differ.
 pub fn join_all<'a, P: Plan>(
     args: &MergeArgs,
     shards: &'a BTreeMap<String, Kept<P>>,
 ) -> anyhow::Result<(&'a P, Vec<Joined<'a, P>>)> {
-    let joined = join(shards, &args.directories[0].display().to_string())?;
-    if let Some((name, _)) = shards.iter().find(|(_, kept)| kept.head.build != BUILD) {
-        bail!("{name} was written by another build of Faultline: merge with that one");
+    let directory = args.directories[0].to_string_lossy();
+    let other = shards.values().map(|kept| &kept.head.build).find(|build| *build != BUILD);
+    match (join(shards, &directory), other) {
+        (Err(error @ JoinError::Incomplete { .. }), Some(build)) => {
+            bail!("{error}\nRun them with the build of Faultline that began them, {build}.")
+        }
+        (joined, _) => Ok(joined?),
     }
-    Ok(joined)
+}
+
+/// Reports what the shards of another `build` store.
+fn merge_stored(args: &MergeArgs, plan: &str, build: &str) -> anyhow::Result<Exit> {
+    let summary = if plan == StoredCampaign::NAME {
+        let shards = read::<StoredCampaign>(args)?;
+        let (campaign, blocks) = join_all(args, &shards)?;
+        let tallies = blocks.into_iter().map(|(_, block)| &block.result);
+        campaign.summary(build, tallies, known(args)?.as_ref())
+    } else {
+        let shards = read::<StoredSearch>(args)?;
+        let (search, blocks) = join_all(args, &shards)?;
+        search.summary(build, blocks.into_iter().map(|(_, block)| &block.result))
+    };
+
+    let out = folder_of_summary(args, &summary);
+    out.check(["report.json", "report.html"])?;
+    out.write("report.json", summary.json())?;
+    let page = out.write("report.html", summary.page(&command(args))?)?;
+
+    print(&match args.format {
+        HumanOrJson::Human => summary.text(stdout_look()),
+        HumanOrJson::Json => summary.json(),
+    })?;
+    announce_report(&page, args.open);
+    Ok(Exit::of_verdict(summary.verdict))
+}
+
+/// A summary must not replace the result of a full merge, which this build cannot make again.
+fn folder_of_summary(args: &MergeArgs, summary: &Summary) -> OutputFolder {
+    let out = args.out();
+    match fs::read(out.path_of("report.json")) {
+        Ok(earlier) if earlier != summary.json().as_bytes() => out.subfolder("stored"),
+        Ok(_) | Err(_) => out,
+    }
 }
 
 fn merge_campaign(
@@ -134,7 +202,7 @@ fn merge_campaign(
     let discovery =
         Discovery::of(blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
-    let known = if args.known.is_empty() { None } else { Some(known(&args.known, out.path())?) };
+    let known = known(args)?;
 
     // The incidents are few, so the shards leave them to this step.
     let mut tables = incidents::play(campaign, args.jobs, args.format == HumanOrJson::Human);
@@ -191,10 +259,8 @@ fn merge_campaign(
 /// Reads the files of shards, and returns them by path. There is at least one.
 pub fn read<P: Plan>(args: &MergeArgs) -> anyhow::Result<BTreeMap<String, Kept<P>>> {
     let mut files = BTreeMap::new();
-    for path in entries(&args.directories)?.into_iter().filter(|path| is_shard(path, P::NAME)) {
-        let name = path.display().to_string();
-        let bytes = fs::read(&path).with_context(|| name.clone())?;
-        let kept = Kept::parse(&String::from_utf8_lossy(&bytes));
+    for (name, text) in texts(args, P::NAME)? {
+        let kept = Kept::parse(&text);
         let kept = kept.with_context(|| format!("{name} is not the file of a shard"))?;
         if let Some(kept) = kept {
             files.insert(name, kept);
@@ -202,6 +268,18 @@ pub fn read<P: Plan>(args: &MergeArgs) -> anyhow::Result<BTreeMap<String, Kept<P
     }
     ensure!(!files.is_empty(), NO_SHARD);
     Ok(files)
+}
+
+/// The path and the text of each shard of a plan. This build knows their schemas.
+fn texts(args: &MergeArgs, plan: &str) -> anyhow::Result<Vec<(String, String)>> {
+    let mut texts = Vec::new();
+    for path in entries(&args.directories)?.into_iter().filter(|path| is_shard(path, plan)) {
+        let name = path.display().to_string();
+        let text = FileKind::Shard.read(&path).with_context(|| name.clone())?;
+        schema::ensure_known(&text).with_context(|| name.clone())?;
+        texts.push((name, text));
+    }
+    Ok(texts)
 }
 
 fn entries(directories: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
@@ -215,9 +293,9 @@ fn entries(directories: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the signatures that earlier campaigns found. It skips `own`, the output directory of
-/// this campaign.
-fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>> {
+/// Returns the signatures that the campaigns of `--known` found, or `None` without that option. It
+/// skips the output directory of this campaign.
+fn known(args: &MergeArgs) -> anyhow::Result<Option<BTreeSet<String>>> {
     #[derive(Deserialize)]
     struct Earlier {
         failures: Vec<Failure>,
@@ -227,22 +305,29 @@ fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>
         signature: String,
     }
 
+    let directories = &args.known;
+    if directories.is_empty() {
+        return Ok(None);
+    }
+
     let mut signatures = BTreeSet::new();
-    let own = fs::canonicalize(own).ok();
+    let own = fs::canonicalize(args.out().path()).ok();
     let below = entries(directories)?;
     for directory in
         directories.iter().chain(&below).filter(|path| fs::canonicalize(path).ok() != own)
     {
         let path = directory.join("report.json");
         if path.exists() {
-            let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+            let place = || path.display().to_string();
+            let text = FileKind::Report.read(&path).with_context(place)?;
+            schema::ensure_known(&text).with_context(place)?;
             let earlier: Earlier = serde_json::from_str(&text).with_context(|| {
                 format!("{} is not a result of `faultline merge`", path.display())
             })?;
             signatures.extend(earlier.failures.into_iter().map(|failure| failure.signature));
         }
     }
-    Ok(signatures)
+    Ok(Some(signatures))
 }
 
 /// Writes a failure's scenario and its page.
@@ -263,13 +348,13 @@ fn write_failure(
 fn command(args: &MergeArgs) -> String {
     let mut command = format!("faultline merge{}", consent_option());
     for directory in &args.directories {
-        command += &format!(" {}", directory.display());
+        command += &format!(" {}", shell_word(&directory.to_string_lossy()));
     }
     for known in &args.known {
-        command += &format!(" --known {}", known.display());
+        command += &format!(" --known {}", shell_word(&known.to_string_lossy()));
     }
     if let Some(out) = &args.out {
-        command += &format!(" --out {}", out.display());
+        command += &format!(" --out {}", shell_word(&out.to_string_lossy()));
     }
     command
 }

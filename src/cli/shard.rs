@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +11,9 @@ use anyhow::{Context as _, bail, ensure};
 use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
 use faultline_run_report::folder::OutputFolder;
 use faultline_runner::pool::lock;
+use faultline_scenario::FileKind;
 
-use super::{BUILD, Exit, inform, print};
+use super::{BUILD, Exit, inform, print, schema};
 
 const NO_SHARD: &str = "this is not the file of a shard";
 
@@ -112,13 +113,13 @@ impl<P: Plan> Log<P> {
 fn resume<P: Plan>(mut file: File, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> {
     wait_for_others(&file);
 
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes)).context(NO_SHARD)?;
+    let stored = FileKind::Shard.read_from(&file)?;
+    schema::ensure_known(&stored)?;
+    let kept = Kept::<P>::parse(&stored).context(NO_SHARD)?;
     let Some(kept) = kept else {
         // A killed shard may have left a part of its header. Any other text is somebody else's.
         let text = line(&head);
-        ensure!(text.as_bytes().starts_with(&bytes), NO_SHARD);
+        ensure!(text.starts_with(&stored), NO_SHARD);
         file.set_len(0)?;
         file.write_all(text.as_bytes())?;
         return Ok((file, Kept { head, blocks: Vec::new(), length: text.len() }));

@@ -573,7 +573,7 @@ fn a_lesson_is_a_page_and_a_scenario_to_change() {
 fn sigterm_ends_a_long_run_at_once() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let text = "# A year.\ntopic = [{ name = 't', replication-factor = 3 }]\n\
-        workload = [{ kind = 'produce', topic = 't', records = 30000000, rate = 1, acks = 'all' }]";
+        workload = [{ kind = 'produce', topic = 't', records = 300000, rate = 0.01, acks = 'all' }]";
     write(dir.path(), "a.toml", text);
     let mut command = Command::new("timeout");
     command.args([
@@ -644,7 +644,7 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
     assert!(dir.join("campaign/report.html").exists());
     let build = text(&whole).replace("\"build\":\"", "\"build\":\"0");
     fs::write(&path, build).expect("a temporary directory can be written");
-    assert!(said(&faultline(&["merge", "campaign"], dir)).contains("another build of Faultline"));
+    assert!(said(&faultline(&["merge", "campaign"], dir)).contains("Another build of Faultline"));
     assert_eq!(code(&faultline(&["merge", "."], dir)), 2, "there is no shard");
     assert_eq!(
         code(&faultline(&["fuzz", "--shard", "1/2", "--out", "campaign"], dir)),

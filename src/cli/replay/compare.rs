@@ -1,44 +1,60 @@
 //! Compares a repeated run with the saved one, and finds where their events begin to differ.
 
-use std::{fmt, fs};
+use std::fmt;
 
 use faultline_checker::RunOutcome;
-use faultline_run_report::Version;
+use faultline_scenario::FileKind;
 use faultline_trace::outcome::End;
 use faultline_trace::{Line, Trace, TraceEvent};
 use serde::Serialize;
 
-use super::saved::{SavedRun, other_version};
+use super::saved::SavedRun;
+use super::stored::StoredResult;
 use crate::Exit;
 
-/// A run differs from its report. Or it has no report, and did not reach its end.
+/// A run differs from its report, or cannot be repeated. Or it has no report, and did not reach its
+/// end.
 #[derive(Serialize)]
 pub struct Problem {
     run: String,
     text: String,
+    /// `None` for a run that no report has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stored: Option<StoredResult>,
+    /// The scenario of the run.
+    #[serde(skip)]
+    pub file: String,
     #[serde(skip)]
     pub exit: Exit,
 }
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.run, self.text)
+impl Problem {
+    fn new(saved: &SavedRun, text: String, exit: Exit) -> Problem {
+        let stored = saved.digest.as_ref().map(|_| StoredResult::of(saved));
+        Problem { run: saved.name(), text, stored, file: saved.file.clone(), exit }
+    }
+
+    pub fn refused(saved: &SavedRun) -> Problem {
+        let text = "the run cannot be repeated, because this build refuses its scenario";
+        Problem::new(saved, text.to_owned(), Exit::Unexpected)
     }
 }
 
-/// `version` has written the report, if there is one.
-pub fn problem(
-    saved: &SavedRun,
-    version: Option<&Version>,
-    outcome: &RunOutcome,
-) -> Option<Problem> {
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.run, self.text)?;
+        self.stored.as_ref().map_or(Ok(()), |stored| stored.fmt(f))
+    }
+}
+
+pub fn problem(saved: &SavedRun, outcome: &RunOutcome) -> Option<Problem> {
     let early_end = match &outcome.end {
         End::Complete => None,
         End::Panicked(why) => Some(format!("it panicked: {why}")),
         End::Unfinished(why) => Some(format!("it did not finish: {why}")),
     };
     let Some(before) = &saved.digest else {
-        return early_end.map(|text| Problem { run: saved.name(), text, exit: Exit::Broken });
+        return early_end.map(|text| Problem::new(saved, text, Exit::Broken));
     };
 
     let digest = format!("{:016x}", outcome.digest);
@@ -55,17 +71,12 @@ pub fn problem(
         }
     }
 
-    text += &match saved.trace.as_ref().map(fs::read_to_string) {
+    text += &match saved.trace.as_ref().map(|path| FileKind::History.read(path)) {
         Some(Ok(lines)) => first_difference(&lines, outcome.all_events().kept()),
         Some(Err(error)) => format!("; its saved trace cannot be read: {error}"),
         None => first_thousand(&saved.event_digests, &outcome.all_events()),
     };
-    if let Some(both) = version.and_then(other_version) {
-        text += &format!(
-            "\n  {both}.\n  Replay it with that one, or let `faultline run` make a new report."
-        );
-    }
-    Some(Problem { run: saved.name(), text, exit })
+    Some(Problem::new(saved, text, exit))
 }
 
 /// Names the first thousand events in which a saved run and a new one differ.

@@ -2,12 +2,14 @@
 //!
 //! A run follows from its scenario, variant, seed and build, so a report need not save its events.
 //! A run whose digest differs is not the one that the user asked about, and is never explained.
+//! The user gets what the report stores of it.
 
 mod animation;
 mod compare;
 mod diagram;
 mod explain;
 mod saved;
+mod stored;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -26,14 +28,15 @@ use itertools::Itertools as _;
 
 use self::compare::Problem;
 use self::explain::{Explained, Told};
-use self::saved::{SavedRun, SelectedRun, Selection};
+use self::saved::{SavedRun, SelectedRun, Selection, other_version};
+use self::stored::Unrepeated;
 use super::{Choice, Exit, inform, interrupt, pool, print, to_json};
 
 /// Repeat a run exactly, and explain what happened to its records.
 ///
 /// A report holds its scenario, so the file may have changed since. Every run is repeated, and must
-/// give the saved digest. Otherwise the output says where its events begin to differ. A scenario
-/// needs no report, but then there is no digest to confirm.
+/// give the saved digest. Otherwise the output has its stored answer, and says why it cannot be
+/// repeated. A scenario needs no report, but then there is no digest to confirm.
 ///
 /// One run of each variant is explained: the one that the report's page shows, or that of --seed.
 /// The output has the events that mattered, for the first case of every kind and partition. Further
@@ -50,7 +53,7 @@ Examples:
 
 Exit codes:
   0  no digest differs, whatever happened in the runs
-  1  a run differs from the report
+  1  a run differs from the report, or this build refuses the scenario of another one
   2  wrong usage, a bad file, or a record or transaction that no run knows
   3  Ctrl-C has ended it, or a run panicked or could not finish, and no report says that it
      did before")]
@@ -120,6 +123,10 @@ struct Replayed<T> {
     /// The number of runs that gave their saved digest.
     confirmed: usize,
     problems: Vec<Problem>,
+    /// The scenarios of the report that have a problem.
+    unrepeated: Vec<Unrepeated>,
+    /// It names both versions, if another one has written the report.
+    versions: Option<String>,
 }
 
 pub fn replay(args: &ReplayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
@@ -133,6 +140,7 @@ pub fn replay(args: &ReplayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut selection = Selection::of(&args.input, &args.choice, shipped)?;
     if is_export || !explain::is_general(&wanted) {
         selection.runs.retain(|run| run.saved.is_shown);
+        selection.refused.retain(|run| run.is_shown);
     }
 
     let selection = &selection;
@@ -172,8 +180,9 @@ fn explain_runs(args: &ReplayArgs, selection: &Selection, wanted: &Wanted) -> an
                 "runs": explained,
                 "confirmed": replayed.confirmed,
                 "problems": replayed.problems,
+                "unrepeated": replayed.unrepeated,
             }))?)?;
-        } else if replayed.done > 0 {
+        } else if replayed.done > 0 || !replayed.problems.is_empty() {
             print(&format!("{}\n", replayed.conclusion()))?;
         }
         Ok(replayed.exit())
@@ -215,7 +224,7 @@ fn ensure_one_run(selection: &Selection) -> anyhow::Result<()> {
         "this report has several scenarios; choose the report of one, in a directory beside it"
     );
     ensure!(
-        selection.runs.len() == 1,
+        selection.runs.len() <= 1,
         "there are several runs; choose one: --variant {}",
         selection.runs.iter().map(|run| run.saved.variant_text()).join(", or --variant ")
     );
@@ -244,7 +253,7 @@ fn repeat<'a, S: Send, T: Send>(
         let scenario = &input.scenario;
         let outcome = run_one(scenario, *variant, saved.seed, options);
 
-        let problem = compare::problem(saved, selection.version.as_ref(), &outcome);
+        let problem = compare::problem(saved, &outcome);
         let differs = saved.digest.is_some() && problem.is_some();
         if differs || !saved.is_shown {
             return (saved, problem, None);
@@ -262,7 +271,9 @@ fn repeat<'a, S: Send, T: Send>(
         done: 0,
         wanted,
         confirmed: 0,
-        problems: Vec::new(),
+        problems: selection.refused.iter().map(Problem::refused).collect(),
+        unrepeated: Vec::new(),
+        versions: selection.version.as_ref().and_then(other_version),
     });
     let collect = |(saved, problem, shown): (&SavedRun, Option<Problem>, Option<S>)| {
         lock(&replayed).count(saved, problem);
@@ -278,7 +289,10 @@ fn repeat<'a, S: Send, T: Send>(
         || in_order(selection.runs.iter().collect(), jobs, simulate, |_| false, collect);
     interrupt::watch(repeat_all, || conclude(&lock(&replayed)))?;
     drop(spinner);
-    conclude(&lock(&replayed))
+
+    let mut replayed = lock(&replayed);
+    replayed.save_scenarios(selection);
+    conclude(&replayed)
 }
 
 impl Repeated<'_> {
@@ -298,9 +312,23 @@ impl<T> Replayed<T> {
         }
     }
 
+    fn save_scenarios(&mut self, selection: &Selection) {
+        for scenario in &selection.scenarios {
+            if self.problems.iter().any(|problem| problem.file == scenario.file) {
+                let refusal = selection.refusals.get(&scenario.file).cloned();
+                self.unrepeated.push(Unrepeated::save(scenario, refusal));
+            }
+        }
+    }
+
     fn conclusion(&self) -> String {
         if !self.problems.is_empty() {
-            return self.problems.iter().join("\n");
+            let mut lines = self.problems.iter().map(Problem::to_string).collect_vec();
+            if let Some(versions) = &self.versions {
+                lines.push(format!("{versions}. Only that one can repeat these runs."));
+            }
+            lines.extend(self.unrepeated.iter().flat_map(Unrepeated::lines));
+            return lines.join("\n");
         }
         if self.confirmed == 0 {
             return "No digest was compared, because only a report has one.".to_owned();

@@ -1,23 +1,30 @@
 //! Chooses the runs to repeat, from a report or from a scenario.
 
-use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use faultline_run_report::{SCHEMA, Verdict, Version, stored};
-use faultline_scenario::{SavedScenario, Scenario, Shipped, Source, render};
+use faultline_run_report::{Verdict, Version, stored};
+use faultline_scenario::{FileKind, SavedScenario, Scenario, Shipped, Source, render};
 use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Deserialize;
 
+use super::stored::StoredAnswer;
 use crate::admission::{admit, are_commands_allowed};
 use crate::choice::{self, Choice};
-use crate::inform;
+use crate::{inform, schema};
 
 /// The runs that the command line asks for. There is at least one.
+#[derive(Default)]
 pub struct Selection {
     pub runs: Vec<SelectedRun>,
+    /// The further runs, whose scenario another build accepted and this one refuses.
+    pub refused: Vec<SavedRun>,
+    /// The reason for each such scenario, by its file.
+    pub refusals: IndexMap<String, String>,
+    /// The scenarios as their report stores them, and so without secrets.
+    pub scenarios: Vec<SavedScenario>,
     /// The Faultline that has written their report, if they have one.
     pub version: Option<Version>,
 }
@@ -38,7 +45,6 @@ pub struct Input {
 
 #[derive(Deserialize)]
 struct SavedReport {
-    schema: u32,
     #[serde(flatten)]
     version: Option<Version>,
     runs: Vec<SavedRun>,
@@ -57,6 +63,8 @@ pub(crate) struct SavedRun {
     /// `None` for a run that no report has.
     pub digest: Option<String>,
     pub verdict: Option<Verdict>,
+    pub headline: Option<String>,
+    pub answer: Option<StoredAnswer>,
     /// The release of Apache Kafka on which it ran, unless it was simulated.
     pub on: Option<String>,
     /// The file with its events, after `--keep trace`.
@@ -74,7 +82,7 @@ impl SavedReport {
     fn read(path: &Path) -> anyhow::Result<SavedReport> {
         let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
         let place = || file.display().to_string();
-        let text = fs::read_to_string(&file).with_context(place)?;
+        let text = FileKind::Report.read(&file).with_context(place)?;
 
         let json = if is_page(&file) { stored::json_in(&text) } else { Some(text.as_str()) };
         let Some(json) = json else {
@@ -86,15 +94,9 @@ impl SavedReport {
             return SavedReport::read(&data);
         };
 
+        schema::ensure_known(json).with_context(place)?;
         let mut saved: SavedReport = serde_json::from_str(json)
             .with_context(|| format!("{} is not a report of `faultline run`", place()))?;
-        if saved.schema != SCHEMA {
-            bail!(
-                "{}: schema {} is not the one this build writes ({SCHEMA})",
-                place(),
-                saved.schema
-            );
-        }
         if let Some(kafka) = saved.runs.iter().find_map(|run| run.on.as_ref()) {
             bail!("{}: this run was played on {kafka}; `faultline run --on` repeats it", place());
         }
@@ -163,7 +165,7 @@ impl Selection {
             };
             runs.push(SelectedRun { saved, input: input.clone(), variant });
         }
-        Ok(Selection { runs, version: None })
+        Ok(Selection { runs, ..Selection::default() })
     }
 
     fn of_report(path: &Path, choice: &Choice) -> anyhow::Result<Selection> {
@@ -171,7 +173,7 @@ impl Selection {
             bail!("a report is repeated with its own settings; give --set a scenario instead");
         }
 
-        let SavedReport { mut runs, scenarios, version, .. } = SavedReport::read(path)?;
+        let SavedReport { mut runs, scenarios, version } = SavedReport::read(path)?;
         if runs.is_empty() {
             bail!("{}: the report has no run", path.display());
         }
@@ -192,23 +194,45 @@ impl Selection {
             of_variant[on_page.unwrap_or(0)].is_shown = true;
         }
 
-        let mut runs = with_inputs(runs, &scenarios).with_context(|| {
-            let other = version.as_ref().and_then(other_version);
-            format!(
-                "{}{}",
-                path.display(),
-                other.map(|text| format!(". {text}")).unwrap_or_default()
-            )
-        })?;
-        admit(runs.iter().map(|run| {
+        let place = || path.display().to_string();
+        let mut selection = Selection { scenarios, version, ..Selection::default() };
+        selection.add(runs).with_context(place)?;
+
+        // The build that wrote a report accepted its scenarios, unless somebody has edited them.
+        let is_own = selection.version == Some(Version::current());
+        if is_own && let Some(refusal) = selection.refusals.values().next() {
+            bail!("{}: its saved scenario is rejected\n{refusal}", place());
+        }
+
+        admit(selection.runs.iter().map(|run| {
             let scenario = &run.input.scenario;
             (scenario, &scenario.variants[run.variant])
         }))?;
 
-        for saved in &scenarios {
-            restore_withheld(saved, &mut runs);
+        for saved in &selection.scenarios {
+            restore_withheld(saved, &mut selection.runs);
         }
-        Ok(Selection { runs, version })
+        Ok(selection)
+    }
+
+    /// Reads the scenario of these runs once, and finds the variant of each.
+    fn add(&mut self, runs: Vec<SavedRun>) -> anyhow::Result<()> {
+        let mut inputs = IndexMap::new();
+        for run in runs {
+            let Some(saved) = self.scenarios.iter().find(|saved| saved.file == run.file) else {
+                bail!("the report lacks the scenario `{}`; run that file again", run.file);
+            };
+
+            let input = inputs.entry(run.file.clone()).or_insert_with(|| input_of(saved)).clone();
+            match input.and_then(|input| Ok((variant_of(&run, &input.scenario)?, input))) {
+                Ok((variant, input)) => self.runs.push(SelectedRun { saved: run, input, variant }),
+                Err(refusal) => {
+                    self.refusals.entry(run.file.clone()).or_insert(refusal);
+                    self.refused.push(run);
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn has_one_scenario(&self) -> bool {
@@ -239,39 +263,17 @@ impl SavedRun {
     }
 }
 
-/// Reads each scenario of a report once, and finds each run's variant.
-fn with_inputs(
-    runs: Vec<SavedRun>,
-    scenarios: &[SavedScenario],
-) -> anyhow::Result<Vec<SelectedRun>> {
-    let mut inputs = IndexMap::new();
-    let mut selected = Vec::new();
-    for run in runs {
-        if !inputs.contains_key(&run.file) {
-            let Some(saved) = scenarios.iter().find(|saved| saved.file == run.file) else {
-                bail!("the report lacks the scenario `{}`; run that file again", run.file);
-            };
-            inputs.insert(run.file.clone(), Arc::new(input_of(saved)?));
-        }
-
-        let input = inputs[&run.file].clone();
-        let is_same =
-            |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
-        let mut variants = input.scenario.variants.iter();
-        let Some(variant) = variants.position(|variant| is_same(&variant.point)) else {
-            bail!("the saved scenario {} has no variant {}", run.file, run.variant_text());
-        };
-        selected.push(SelectedRun { saved: run, input, variant });
-    }
-    Ok(selected)
+/// The error says why this build refuses the scenario.
+fn input_of(saved: &SavedScenario) -> Result<Arc<Input>, String> {
+    // The positions of an error are those of the saved text, and not of the user's file.
+    let scenario = saved.parse().map_err(|error| error.render(false, 100))?;
+    Ok(Arc::new(Input { scenario, text: saved.text.clone() }))
 }
 
-fn input_of(saved: &SavedScenario) -> anyhow::Result<Input> {
-    // The positions of an error are those of the saved text, and not of the user's file.
-    let scenario = saved.parse().map_err(|error| {
-        anyhow::anyhow!("its saved scenario is rejected\n{}", error.render(false, 100))
-    })?;
-    Ok(Input { scenario, text: saved.text.clone() })
+fn variant_of(run: &SavedRun, scenario: &Scenario) -> Result<usize, String> {
+    let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(&run.variant);
+    let index = scenario.variants.iter().position(|variant| is_same(&variant.point));
+    index.ok_or_else(|| format!("it has no variant {}", run.variant_text()))
 }
 
 /// Gives the admitted runs of a scenario the values that its report does not store, and says where

@@ -5,8 +5,10 @@
 //!
 //! For example, a campaign meets a bug, and shrinks its scenario. [`found::file`] turns that into a
 //! file with a title and an explanation, and [`campaign::Report`] lists it as text, JSON or HTML.
-//! [`explored`] does the same for the smallest schedules of `faultline explore`.
+//! [`explored`] does the same for the smallest schedules of `faultline explore`. [`stored`] sums up
+//! the shards of another build.
 
 pub mod campaign;
 pub mod explored;
 pub mod found;
+pub mod stored;

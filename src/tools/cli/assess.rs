@@ -1,16 +1,16 @@
 //! `faultline assess`: which topics of a cluster lose records or stop, and what to change.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
 use faultline_assess::{AssessError, Assessment, Baseline, Restarts, Rule, View};
 use faultline_cli::tools::assess::{AssessArgs, Format};
-use faultline_cli::{Exit, announce_report, complain, pool, print, stdout_look, to_json};
+use faultline_cli::{Exit, announce_report, complain, pool, print, schema, stdout_look, to_json};
 use faultline_inventory::{Inputs, Inventory};
 use faultline_run_report::Text;
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::page::{self, Origin, quote};
+use faultline_scenario::FileKind;
 
 /// Only an assessment with something to fix has these files.
 const FIXES: [&str; 2] = [SCRIPT, "reassignment.json"];
@@ -112,17 +112,15 @@ fn restart(restarts: &Restarts, format: Format) -> anyhow::Result<Exit> {
 }
 
 fn baseline(path: &Path) -> anyhow::Result<Baseline> {
-    let hint = || {
-        format!(
-            "--baseline {} is no report.json that this release of `faultline assess` has written",
-            path.display()
-        )
-    };
-    serde_json::from_str(&read(path)?).with_context(hint)
+    let place = || format!("--baseline {}", path.display());
+    let json = read(FileKind::Report, path)?;
+    schema::ensure_known(&json).with_context(place)?;
+    serde_json::from_str(&json)
+        .with_context(|| format!("{} is no report.json of `faultline assess`", place()))
 }
 
-fn read(path: &Path) -> anyhow::Result<String> {
-    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+fn read(kind: FileKind, path: &Path) -> anyhow::Result<String> {
+    kind.read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 fn inventory(args: &AssessArgs) -> anyhow::Result<Inventory> {
@@ -177,7 +175,7 @@ fn rules(args: &AssessArgs) -> anyhow::Result<Vec<Rule>> {
         .map(|rule| Rule::parse(rule).map_err(|error| anyhow!(error)))
         .collect::<anyhow::Result<Vec<_>>>()?;
     if let Some(file) = &args.policy {
-        for (number, line) in (1..).zip(read(file)?.lines().map(str::trim)) {
+        for (number, line) in (1..).zip(read(FileKind::Scenario, file)?.lines().map(str::trim)) {
             if !line.is_empty() && !line.starts_with('#') {
                 rules.push(
                     Rule::parse(line)
