@@ -120,14 +120,14 @@ pub enum RunFormat {
 }
 
 impl RunFormat {
-    /// Prints the result of a search. For JUnit it is one test, whose failure has the `human` text.
+    /// Prints the result of a search. For JUnit it is one test with the `human` text.
     pub fn print(self, name: &str, exit: Exit, human: &str, json: &str) -> anyhow::Result<Exit> {
-        let failure = if exit == Exit::AsExpected { None } else { Some(human) };
+        let has_passed = exit == Exit::AsExpected;
         match self {
             RunFormat::Human => crate::print(human)?,
             RunFormat::Json => crate::print(json)?,
             RunFormat::Junit => {
-                crate::print(&faultline_run_report::junit_of_search(name, failure)?)?
+                crate::print(&faultline_run_report::junit_of_search(name, human, has_passed)?)?
             }
         }
         Ok(exit)

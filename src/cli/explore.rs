@@ -388,6 +388,8 @@ pub fn merge<'a>(
 struct Report<'a> {
     schema: u32,
     command: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notes: &'a [String],
     variants: &'a [Explored],
 }
 
@@ -453,7 +455,8 @@ fn report(
     format: RunFormat,
     without_check_results: Exit,
 ) -> anyhow::Result<Exit> {
-    let json = to_json(&Report { schema: SCHEMA, command: &search.command, variants })?;
+    let notes = &faultline_scenario::parse(&search.name, &search.file, &search.text)?.notes;
+    let json = to_json(&Report { schema: SCHEMA, command: &search.command, notes, variants })?;
     out.write("report.json", &json)?;
     let witnesses = || variants.iter().flat_map(Explored::witnesses);
 
@@ -463,6 +466,11 @@ fn report(
     if !left_out.is_empty() {
         text.push('\n');
         wrap(&mut text, &format!("Left out: {left_out}."), "", stdout_look());
+    }
+
+    // The other formats leave the notes to standard error and to the JSON.
+    if format == RunFormat::Junit {
+        text.extend(notes.iter().map(|note| format!("note: {note}\n")));
     }
 
     let mut exits = Vec::new();

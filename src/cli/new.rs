@@ -19,7 +19,7 @@ Examples:
 
 Exit codes:
   0  the file is written
-  2  wrong usage, or the file exists")]
+  2  wrong usage, the file exists, or --from names no scenario")]
 pub struct NewArgs {
     /// The file to write. The default extension is .toml, and an existing file is never
     /// overwritten.
@@ -32,10 +32,11 @@ pub struct NewArgs {
 
 pub fn new(NewArgs { file, from }: NewArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let text = match from {
-        Some(name) => shipped
-            .find(&name)?
-            .text()
-            .with_context(|| format!("cannot read {}", name.display()))?,
+        Some(name) => {
+            let source = shipped.find(&name)?;
+            source.load()?;
+            source.text().with_context(|| format!("cannot read {}", name.display()))?
+        }
         None => include_str!("first.toml").to_owned(),
     };
 

@@ -11,6 +11,8 @@ use crate::{Role, Sharing, Variant, Workload, output};
 /// The number of brokers in a file that names none.
 pub(crate) const DEFAULT_BROKERS: u32 = 3;
 
+const AUTO_COMMIT: &str = "enable.auto.commit";
+
 /// The table that a key belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Place {
@@ -246,15 +248,18 @@ impl Edit {
             return Some(());
         }
 
+        let overrides_commits = self.key == "commit" && may_commit_by_file(table);
         let config =
             table.entry("config").or_insert(value(InlineTable::new())).as_table_like_mut()?;
         // An application that commits by hand switches automatic commits off.
         let is_same = |key: &str| {
             is_same(key)
-                || (self.key == "commit"
-                    && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
+                || (self.key == "commit" && canonical_name(Scope::Consumer, key) == AUTO_COMMIT)
         };
         remove_all(config, "", &is_same);
+        if overrides_commits {
+            config.insert(AUTO_COMMIT, value(self.value == "automatic"));
+        }
 
         let typed = match self.value.parse::<Value>() {
             _ if self.key == "defects" => Value::Array(Array::new()),
@@ -270,6 +275,16 @@ impl Edit {
         }
         Some(())
     }
+}
+
+/// Whether a workload may get `enable.auto.commit` from its `properties`, where no edit can remove
+/// it.
+fn may_commit_by_file(workload: &dyn TableLike) -> bool {
+    let text = |key: &str| workload.get(key).and_then(Item::as_str);
+    let client = text("client").and_then(ClientProfile::named);
+    workload.contains_key("properties")
+        && text("kind") == Some("consume")
+        && client.is_none_or(|client| client.has(AUTO_COMMIT))
 }
 
 /// The brokers on which replicas can be placed.

@@ -7,13 +7,21 @@ use faultline_config::{ClientProfile, Scope, scopes_of};
 
 use super::diagnostics::Diagnostics;
 use super::draft::Setting;
-use super::settings::{self, Refusal, Sorter};
+use super::settings::{self, Foreign, Refusal, Sorter};
 use super::table::{Section, Spanned, Text};
-use super::vocabulary::CLIENT;
 use super::{FileKind, output};
 
 /// The first key that is set wins (`KafkaConfig.logDirs`).
 const LOG_DIRS: [&str; 2] = ["log.dirs", "log.dir"];
+
+pub(crate) const ROLES: &str = "process.roles";
+pub(crate) const VOTERS: &str = "controller.quorum.voters";
+pub(crate) const QUORUM_SERVERS: &str = "controller.quorum.bootstrap.servers";
+
+/// Whether a key describes the machines of a cluster, and so is no setting of a broker here.
+fn shapes_cluster(key: &str) -> bool {
+    LOG_DIRS.contains(&key) || [ROLES, VOTERS, QUORUM_SERVERS].contains(&key)
+}
 
 /// Reads the settings of `scope` from the file that `properties` names. The other keys become
 /// notes.
@@ -23,14 +31,12 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Vec<Setting> {
     let Some(name) = section.text("properties", diagnostics) else { return Vec::new() };
-    let Some(text) = text_of(&name, diagnostics) else { return Vec::new() };
+    let Some(text) = text_of(&name, FileKind::Properties, diagnostics) else { return Vec::new() };
 
-    let path = Path::new(&name.value);
-    let place = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy();
+    let place = place_of(&name);
     let is_of_stage = section.has("output");
     let is_of_output = is_of_stage && scope == Scope::Producer;
     let mut sorter = Sorter::default();
-    let mut notes = Vec::new();
     let config = settings::parse(&text).and_then(|mut entries| {
         if is_of_output {
             entries.retain(|entry| !output::is_fixed(&entry.key));
@@ -40,18 +46,16 @@ pub(super) fn read(
                 format!("expected the properties of a {scope}"),
             ));
         }
-        if is_combined(&entries) {
-            notes.push(format!(
-                "{place}: your controllers run on the brokers. Here they have machines of their \
-                 own, so they survive when brokers fail, unless a scenario has `combined = true` \
-                 in [cluster]."
-            ));
+        entries.retain(|entry| !shapes_cluster(&entry.key));
+        // The key `acks` of a workload counts before its file, as its `config` does.
+        let mut config = sorter.sort(scope, entries)?;
+        if section.has("acks") {
+            config.remove("acks");
         }
-        entries.retain(|entry| !LOG_DIRS.contains(&&*entry.key));
-        sorter.sort(scope, entries)
+        Ok(config)
     });
     let config = config.unwrap_or_else(|refusal| {
-        diagnostics.add(&name.span, format!("{place}, {refusal}"));
+        report(&name, &text, scope, &refusal, diagnostics);
         Default::default()
     });
 
@@ -59,19 +63,11 @@ pub(super) fn read(
         // The stage's other client takes these.
         sorter.harmless.retain(|key| scopes_of(key).is_empty() || output::is_fixed(key));
     }
-    notes.extend(sorter.all_notes(&place));
-    if let Some(client) = sorter.client
-        && !section.has(CLIENT)
-    {
-        notes.push(format!(
-            "{place}: these are settings of {}, so that client is simulated.",
-            client.name
-        ));
-    }
 
     // Several workloads may name the same file.
-    notes.retain(|note| !diagnostics.notes.contains(note));
-    diagnostics.notes.extend(notes);
+    for note in sorter.all_notes(&place) {
+        diagnostics.note_once(note);
+    }
 
     let setting = |(key, value)| Setting {
         key: Text::elsewhere(key, name.span.clone()),
@@ -80,23 +76,49 @@ pub(super) fn read(
     config.into_iter().map(setting).collect()
 }
 
-/// Whether the file gives its server the roles of both a broker and a controller.
-fn is_combined(entries: &[settings::Property]) -> bool {
-    let roles =
-        entries.iter().find(|entry| entry.key == "process.roles").map_or("", |entry| &entry.value);
-    roles.contains("broker") && roles.contains("controller")
+/// Reports a file that cannot be used, with the command that reads it if it is of another kind.
+fn report(name: &Text, text: &str, scope: Scope, refusal: &Refusal, diagnostics: &mut Diagnostics) {
+    let place = place_of(name);
+    let is_of_scope = |foreign: &Foreign| match foreign {
+        Foreign::OfBroker => scope == Scope::Broker,
+        Foreign::OfClient => scope != Scope::Broker,
+        Foreign::Spring => scope != Scope::Broker && settings::parse(text).is_ok(),
+        Foreign::Compose | Foreign::Strimzi | Foreign::Listing | Foreign::OfMirror => false,
+    };
+    let Some(foreign) = Foreign::of(text).filter(|foreign| !is_of_scope(foreign)) else {
+        diagnostics.add(&name.span, format!("{place}, {refusal}"));
+        return;
+    };
+
+    let path = diagnostics.directory.clone().unwrap_or_default().join(&name.value);
+    let message =
+        format!("{place} is {}, and not the properties file of a {scope}", foreign.name());
+    diagnostics.add(&name.span, message).help(foreign.advice(&path));
+}
+
+/// Adds a note about the file that `properties` names.
+pub(crate) fn note(section: &Section<'_>, text: &str, diagnostics: &mut Diagnostics) {
+    if let Some(name) = section.text("properties", diagnostics) {
+        diagnostics.note_once(format!("{}: {text}", place_of(&name)));
+    }
+}
+
+/// The name of a file without its directory.
+fn place_of(name: &Text) -> String {
+    let path = Path::new(&name.value);
+    path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
 }
 
 /// Returns the entries of the file that `properties` names. [`read`] reports its mistakes.
-fn entries(
+pub(crate) fn entries(
     section: &Section<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<Vec<settings::Property>> {
     let name = section.text("properties", diagnostics)?;
-    settings::parse(&text_of(&name, diagnostics)?).ok()
+    settings::parse(&text_of(&name, FileKind::Properties, diagnostics)?).ok()
 }
 
-/// Returns the library other than Java's whose keys that file has.
+/// Returns the library other than Java's whose keys that file has, and notes that it is simulated.
 pub(super) fn client(
     section: &Section<'_>,
     scope: Scope,
@@ -104,7 +126,10 @@ pub(super) fn client(
 ) -> Option<&'static ClientProfile> {
     let mut sorter = Sorter::default();
     sorter.sort(scope, entries(section, diagnostics)?).ok()?;
-    sorter.client
+    let client = sorter.client?;
+    let text = format!("these are settings of {}, so that client is simulated.", client.name);
+    note(section, &text, diagnostics);
+    Some(client)
 }
 
 /// Returns the number of log directories in that file.
@@ -116,14 +141,18 @@ pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> 
 }
 
 /// Reads the file that a scenario names, or reports why that is impossible.
-pub(crate) fn text_of(name: &Text, diagnostics: &mut Diagnostics) -> Option<String> {
+pub(crate) fn text_of(
+    name: &Text,
+    kind: FileKind,
+    diagnostics: &mut Diagnostics,
+) -> Option<String> {
     let Some(directory) = &diagnostics.directory else {
         diagnostics.add(&name.span, "the scenario of a report must not name another file");
         return None;
     };
 
     let path = directory.join(&name.value);
-    match read_regular_file(&path) {
+    match read_regular_file(&path, kind) {
         Ok(text) => Some(text),
         Err(error) => {
             diagnostics
@@ -135,11 +164,11 @@ pub(crate) fn text_of(name: &Text, diagnostics: &mut Diagnostics) -> Option<Stri
 }
 
 /// The scenario may come from a link, and name a device or a pipe.
-fn read_regular_file(path: &Path) -> std::io::Result<String> {
+fn read_regular_file(path: &Path, kind: FileKind) -> std::io::Result<String> {
     if !std::fs::metadata(path)?.is_file() {
         return Err(std::io::Error::other("it is not a regular file"));
     }
-    FileKind::Properties.read(path)
+    kind.read(path)
 }
 
 #[cfg(test)]

@@ -23,6 +23,9 @@ pub struct SavedScenario {
     /// are their names.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub withheld: BTreeSet<String>,
+    /// The notes on the user's files, whose ignored keys the text lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl SavedScenario {
@@ -37,6 +40,7 @@ impl SavedScenario {
             file: scenario.file.clone(),
             text: text.to_owned(),
             withheld: BTreeSet::new(),
+            notes: scenario.notes.clone(),
         }
     }
 
@@ -47,6 +51,7 @@ impl SavedScenario {
             file: scenario.file.clone(),
             text: render(scenario, &[]),
             withheld: BTreeSet::new(),
+            notes: scenario.notes.clone(),
         }
     }
 
@@ -58,7 +63,10 @@ impl SavedScenario {
     pub fn parse(&self) -> Result<Scenario, ScenarioError> {
         let name = file_name(&self.name);
         let origin = Origin { name: &name, file: &self.file, may_open_files: false };
-        parse_from(origin, &self.text)
+        let mut scenario = parse_from(origin, &self.text)?;
+        scenario.notes.retain(|note| !self.notes.contains(note));
+        scenario.notes.extend_from_slice(&self.notes);
+        Ok(scenario)
     }
 
     /// Gives the commands of the parsed `scenario` the withheld values, as its file has them now.

@@ -5,6 +5,7 @@ use std::{fmt, io};
 
 use itertools::Itertools as _;
 
+use super::settings::Foreign;
 use super::{Scenario, ScenarioError, find_files, load, parse};
 
 /// The least similarity of a suggested name (Sørensen–Dice, from 0 to 1).
@@ -165,7 +166,17 @@ impl Source {
     /// Reads the scenario.
     pub fn load(&self) -> Result<Scenario, ScenarioError> {
         match self {
-            Source::File(path) => load(path),
+            Source::File(path) => load(path).map_err(|error| match Foreign::of_file(path) {
+                Some(foreign) => {
+                    let why = format!(
+                        "it is {}, not a scenario. {}",
+                        foreign.name(),
+                        foreign.advice(path)
+                    );
+                    ScenarioError::unreadable(&error.file, &io::Error::other(why))
+                }
+                None => error,
+            }),
             // The name also serves as the file, because `run` finds the scenario by it.
             Source::Shipped(scenario) => parse(scenario.name, scenario.name, scenario.text),
         }

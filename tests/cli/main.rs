@@ -12,6 +12,7 @@ mod experiments;
 mod folders;
 mod gate;
 mod incidents;
+mod own_files;
 mod replay;
 mod scenarios;
 mod simulations;

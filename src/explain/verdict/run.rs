@@ -36,6 +36,8 @@ pub struct CheckedRun {
     pub title: String,
     /// The machines that the results rest on, in one line.
     pub assumed: Text,
+    /// What was ignored or assumed when its files were read.
+    pub notes: Vec<String>,
     /// The value of each axis, and the same in one line.
     pub variant: IndexMap<String, String>,
     pub label: String,
@@ -208,6 +210,7 @@ fn check(
         shipped_in: None,
         title: scenario.title.clone(),
         assumed: assumed(scenario),
+        notes: scenario.notes.clone(),
         variant: variant.point.iter().cloned().collect(),
         label: variant.label(),
         seed: outcome.seed,

@@ -368,7 +368,7 @@ impl Durability<'_> {
             "on_kafka": words.language.paragraph(on_kafka),
             "has_run_on_kafka": self.has_run_on_kafka(),
             "assumptions": self.assumptions(words),
-            "remarks": self.remarks(words),
+            "remarks": ([self.remarks(words), self.plan.notes().to_vec()].concat()),
             "command": command,
         });
 

@@ -333,6 +333,9 @@ impl Durability<'_> {
     /// `docs/reference/assess.md` describes the fields.
     pub fn json(&self, language: Language) -> String {
         let mut all = json!(self.results);
+        if !self.plan.notes().is_empty() {
+            all["notes"] = json!(self.plan.notes());
+        }
         for (index, choice) in self.results.choices.iter().enumerate() {
             let advice = self.advice(choice, Words { language });
             let fields = &mut all["choices"][index];

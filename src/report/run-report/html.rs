@@ -145,6 +145,7 @@ pub fn html(
         parts => Value::from(Serde(in_all_languages(|language| Parts::of(leading, language)))),
         says => first.title.as_str(),
         assumed => Value::from(Serde(texts_of(&first.assumed))),
+        file_notes => Value::from(Serde(&first.notes)),
         has_planted_defect => all.iter().any(crate::phrases::has_planted_defect),
         has_faults => !leading.faults.is_empty(),
         command => command_of(leading),

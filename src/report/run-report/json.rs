@@ -83,9 +83,9 @@ impl<'a> Report<'a> {
         let unexpected = runs.iter().filter(|run| run.conclusion.verdict != Verdict::AsExpected);
         let summary = Summary { runs: runs.len(), unexpected: unexpected.count() };
 
-        let mut variants: IndexMap<(&str, &str), Vec<&CheckedRun>> = IndexMap::new();
+        let mut variants: IndexMap<(&str, &str, &str), Vec<&CheckedRun>> = IndexMap::new();
         for run in runs {
-            variants.entry((&run.scenario, &run.label)).or_default().push(run);
+            variants.entry((&run.scenario, &run.file, &run.label)).or_default().push(run);
         }
         let of_many = variants.values().filter(|runs| runs.len() > 1);
         let outcomes = of_many.flat_map(|runs| Outcome::all(runs)).collect();
@@ -140,6 +140,8 @@ pub struct RunJson<'a> {
     model: Option<&'a crate::OnModel>,
     variant: &'a IndexMap<String, String>,
     assumed: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notes: &'a [String],
     seed: u64,
     verdict: Verdict,
     problems: &'a [Text],
@@ -225,6 +227,7 @@ impl<'a> RunJson<'a> {
             model: recording.model.as_ref(),
             variant: &run.variant,
             assumed: &run.assumed,
+            notes: &run.notes,
             seed: run.seed,
             verdict: conclusion.verdict,
             problems: &conclusion.problems,

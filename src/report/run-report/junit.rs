@@ -32,17 +32,25 @@ pub fn junit_of_interrupted(runs: &[CheckedRun], message: &str) -> Result<String
     report.to_string()
 }
 
-/// The XML of a search over many runs, which is one test.
-pub fn junit_of_search(name: &str, failure: Option<&str>) -> Result<String, SerializeError> {
-    let status = failure.map_or_else(TestCaseStatus::success, |text| {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_message(text.lines().next().unwrap_or_default()).set_description(text);
-        status
-    });
+/// The XML of a search over many runs, which is one test. Its answer is the text of its failure, or
+/// else its output.
+pub fn junit_of_search(
+    name: &str,
+    answer: &str,
+    has_passed: bool,
+) -> Result<String, SerializeError> {
+    let mut case = TestCase::new(name, TestCaseStatus::success());
+    case.set_classname("faultline");
+    if has_passed {
+        case.set_system_out(answer);
+    } else {
+        case.status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        case.status.set_message(answer.lines().next().unwrap_or_default()).set_description(answer);
+    }
 
     let mut report = Report::new("faultline");
     let mut suite = TestSuite::new(name);
-    suite.add_test_case(TestCase::new(name, status));
+    suite.add_test_case(case);
     report.add_test_suite(suite);
     report.to_string()
 }
@@ -51,16 +59,30 @@ pub fn junit_of_search(name: &str, failure: Option<&str>) -> Result<String, Seri
 pub fn junit_report(runs: &[CheckedRun]) -> Report {
     let mut report = Report::new("faultline");
     for scenario in runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)) {
-        let mut suite = TestSuite::new(scenario[0].scenario.as_str());
+        let mut cases = Vec::new();
         for run in scenario {
-            suite.add_test_case(run_case(run));
+            cases.push(run_case(run));
             if run.metrics.topics.len() > 1 {
-                suite.add_test_cases(run.metrics.topics.keys().map(|name| topic_case(run, name)));
+                cases.extend(run.metrics.topics.keys().map(|name| topic_case(run, name)));
             }
+        }
+
+        let name = unique_name(&scenario[0], runs);
+        let mut suite = TestSuite::new(name);
+        for mut case in cases {
+            case.set_classname(name);
+            suite.add_test_case(case);
         }
         report.add_test_suite(suite);
     }
     report
+}
+
+/// The name of a run's scenario, or its file if another scenario has the same name. Of cases with
+/// equal names, GitLab shows only the first.
+fn unique_name<'a>(run: &'a CheckedRun, all: &[CheckedRun]) -> &'a str {
+    let is_namesake = |other: &CheckedRun| other.scenario == run.scenario && other.file != run.file;
+    if all.iter().any(is_namesake) { &run.file } else { &run.scenario }
 }
 
 fn run_case(run: &CheckedRun) -> TestCase {
@@ -71,10 +93,10 @@ fn run_case(run: &CheckedRun) -> TestCase {
     };
 
     let mut case = TestCase::new(run_name(&run.label, run.seed), status);
-    case.set_classname(run.scenario.as_str());
     case.set_time(Duration::from_millis(run.recording.wall_ms));
+    let notes: String = run.notes.iter().map(|note| format!("\nnote: {note}")).collect();
     case.set_system_out(format!(
-        "{}\n{}",
+        "{}\n{}{notes}",
         headline(run),
         metrics(cells(run, Language::English), run.conclusion.result_of_expectations())
     ));
@@ -98,7 +120,6 @@ fn topic_case(run: &CheckedRun, name: &String) -> TestCase {
 
     let mut case =
         TestCase::new(format!("{}, topic {name}", run_name(&run.label, run.seed)), status);
-    case.set_classname(run.scenario.as_str());
     case.set_system_out(metrics(
         topic_cells(run, name, Language::English),
         run.conclusion.result_in_topic(name),

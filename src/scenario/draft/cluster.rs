@@ -6,10 +6,10 @@ use std::time::Duration;
 use faultline_config::{BrokerConfig, Scope};
 use faultline_protocol::defect::Defects;
 
+use super::quorum::{Nodes, nodes};
 use super::{BrokerDraft, Draft, TopicDraft, element_text, settings};
 use crate::catalogue::TOPIC;
 use crate::diagnostics::Diagnostics;
-use crate::edit::DEFAULT_BROKERS;
 use crate::model::Cluster;
 use crate::table::{Section, Spanned, Text};
 use crate::{expression, hardware, machines, properties};
@@ -19,31 +19,7 @@ pub(crate) fn cluster(
     section: &Section<'_>,
     diagnostics: &mut Diagnostics,
 ) -> (Cluster, BrokerDraft) {
-    let brokers = section.whole("brokers", diagnostics).map_or(DEFAULT_BROKERS, |n| n.value as u32);
-    let controllers = section.whole("controllers", diagnostics).map_or(1, |n| n.value as u32);
-
-    let observers = section.whole("observers", diagnostics);
-    if let Some(observers) = &observers
-        && observers.value as u32 >= controllers
-    {
-        diagnostics
-            .add(&observers.span, "no controller is left to vote")
-            .help("`controllers` counts voters and observers");
-    }
-
-    let combined = section.boolean("combined", diagnostics).filter(|combined| combined.value);
-    if let Some(combined) = &combined
-        && controllers > brokers
-    {
-        let help = "raise `brokers`, or lower `controllers`";
-        diagnostics.add(&combined.span, "each combined controller needs a broker").help(help);
-    }
-    if combined.is_some() && section.has("controller-racks") {
-        diagnostics.add(
-            &section.span_of("controller-racks"),
-            "a combined controller is in the rack of its broker",
-        );
-    }
+    let Nodes { brokers, controllers, observers, is_combined } = nodes(section, diagnostics);
 
     let log_dirs = section.whole("log-dirs", diagnostics).map(|n| n.value as u32);
     let log_dirs = match log_dirs.or_else(|| properties::log_dirs(section, diagnostics)) {
@@ -55,8 +31,8 @@ pub(crate) fn cluster(
         name: section.text("name", diagnostics).map(|name| name.value),
         brokers,
         controllers,
-        observers: observers.map_or(0, |n| n.value as u32),
-        is_combined: combined.is_some(),
+        observers,
+        is_combined,
         log_dirs,
         defects: Defects::NONE,
         release: None,

@@ -9,6 +9,7 @@ mod cluster;
 mod config;
 mod consumer;
 mod producer;
+mod quorum;
 mod workload;
 
 use std::ops::Range;

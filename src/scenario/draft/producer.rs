@@ -165,8 +165,7 @@ fn acks(
     let Some(entry) = direct else { return in_config };
     let setting = setting(entry.key, entry.item.as_value(), Scope::Producer, diagnostics)?;
     if in_config.is_some() {
-        diagnostics
-            .add(&setting.key.span, "`acks` is set twice: here, and in `config` or `properties`");
+        diagnostics.add(&setting.key.span, "`acks` is set twice: here, and in `config`");
     }
     Some(setting)
 }

@@ -163,7 +163,10 @@ fn workload(
 
     let named =
         section.text(CLIENT, diagnostics).and_then(|name| clients::named(&name, diagnostics));
-    let client = named.or_else(|| properties::client(section, scope, diagnostics));
+    let mut client = named;
+    if client.is_none() && draft.axes.iter().all(|axis| axis.name.value != CLIENT) {
+        client = properties::client(section, scope, diagnostics);
+    }
     let dead_letters = section.text("dead-letters", diagnostics);
     if let Some(topic) = dead_letters
         && draft.topic(&topic.value).is_some()

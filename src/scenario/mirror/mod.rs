@@ -280,6 +280,12 @@ fn target(remote: &Section<'_>, diagnostics: &mut Diagnostics) -> Cluster {
         diagnostics.add(&remote.span_of(key), format!("`{key}` is not simulated for [remote]"));
     }
     let (mut target, broker) = draft::cluster(remote, diagnostics);
+    if target.is_combined {
+        target.is_combined = false;
+        let note = "your controllers run on the brokers. In [remote] they have machines of their \
+                    own, because it cannot have combined nodes.";
+        crate::properties::note(remote, note, diagnostics);
+    }
     for setting in &broker.config {
         target
             .config
@@ -287,9 +293,7 @@ fn target(remote: &Section<'_>, diagnostics: &mut Diagnostics) -> Cluster {
             .expect("checked when it was read");
     }
 
-    if let Err(error) =
-        target.config.validate().and_then(|()| resolve::check_features(&target, &target.config))
-    {
+    if let Err(error) = resolve::check_brokers(&target, &target.config) {
         draft::report_config(&error, &remote.span, &remote.span, diagnostics);
     }
     target

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use faultline_config::mirror::{IDENTITY_POLICY, MirrorConfig};
 
 use super::{Mirror, strimzi};
+use crate::FileKind;
 use crate::diagnostics::Diagnostics;
 use crate::settings::{self, Property};
 use crate::table::Section;
@@ -68,7 +69,10 @@ pub fn read(
     diagnostics: &mut Diagnostics,
 ) -> BTreeMap<String, String> {
     let Some(name) = section.text("properties", diagnostics) else { return BTreeMap::new() };
-    let Some(text) = crate::properties::text_of(&name, diagnostics) else { return BTreeMap::new() };
+    let kind = FileKind::of_settings(name.value.as_ref());
+    let Some(text) = crate::properties::text_of(&name, kind, diagnostics) else {
+        return BTreeMap::new();
+    };
     match flow(&text, source, target) {
         Ok((settings, others)) => {
             if !others.is_empty() {

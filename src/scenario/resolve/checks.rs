@@ -194,7 +194,7 @@ pub(crate) fn check_brokers(cluster: &Cluster, config: &BrokerConfig) -> Result<
 }
 
 /// Checks that the feature levels allow the cluster's observers and log directories.
-pub(crate) fn check_features(cluster: &Cluster, config: &BrokerConfig) -> Result<(), ConfigError> {
+fn check_features(cluster: &Cluster, config: &BrokerConfig) -> Result<(), ConfigError> {
     let (key, message) = if cluster.observers > 0 && config.kraft_version == 0 {
         ("kraft.version", "`observers` need `kraft.version` 1")
     } else if cluster.log_dirs.len() > 1

@@ -19,7 +19,7 @@ use self::checks::{
     check_broker_session, check_client_racks, check_expectations, check_instance_ids,
     check_record_keys, check_registration_time, check_transaction_timeouts,
 };
-pub(super) use self::checks::{check_brokers, check_faults, check_features};
+pub(super) use self::checks::{check_brokers, check_faults};
 pub(super) use self::matrix::{axes, check_axes};
 use crate::diagnostics::Diagnostics;
 use crate::draft::{BrokerDraft, Draft, Setting, TopicDraft, find_setting, report_config, to_map};

@@ -5,6 +5,7 @@
 //! its value, and no message quotes a value, so a password cannot reach any output. `spellings` has
 //! the names of other clients.
 
+mod foreign;
 mod java;
 mod spellings;
 pub mod yaml;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use faultline_config::{ClientProfile, ConfigError, Scope, canonical_name, check, unknown_key};
 use itertools::Itertools as _;
 
+pub(crate) use self::foreign::Foreign;
 pub use self::java::{parse, with_line_feeds};
 use self::spellings::is_spring;
 

@@ -255,22 +255,38 @@ fn pin_variant(document: &mut DocumentMut, variant: &Variant) -> Option<()> {
 
     // The implicit axis `acks` concerns only the producers without their own value. A written axis
     // cannot do that, so the value moves into those producers.
-    let has_own_acks =
-        tables(document, "workload").iter().any(|workload| workload.contains_key("acks"));
-    if has_own_acks && matrix.contains_key("acks") {
-        let axis = matrix.remove("acks")?;
-        let acks = axis.as_array()?.get(0)?.as_str()?;
-        for workload in tables(document, "workload") {
-            let is_transactional =
-                workload.get("config").is_some_and(|it| it.get("transactional.id").is_some());
-            let has_default = is_transactional || workload.contains_key("client");
-            if workload.get("kind").and_then(Item::as_str) == Some("produce") && !has_default {
-                workload.entry("acks").or_insert(value(acks));
-            }
-        }
+    let may_have_acks = |workload: &&mut dyn TableLike| {
+        workload.contains_key("acks") || workload.contains_key("properties")
+    };
+    let has_own_acks = tables(document, "workload").iter().any(may_have_acks);
+    if has_own_acks && matrix.remove("acks").is_some() {
+        write_acks(document, variant)?;
     }
 
     document.insert("matrix", Item::Table(matrix));
+    Some(())
+}
+
+/// Gives each producer in the document the `acks` that it has in the variant.
+fn write_acks(document: &mut DocumentMut, variant: &Variant) -> Option<()> {
+    let mut number = 1;
+    for workload in tables(document, "workload") {
+        if workload.get("kind").and_then(Item::as_str) != Some("produce") {
+            continue;
+        }
+
+        let program = workload.get("program").and_then(Item::as_str);
+        let name = program.map_or_else(|| format!("producer-{number}"), str::to_owned);
+        number += workload.get("clients").and_then(Item::as_integer).unwrap_or(1);
+
+        let Some(producer) = variant.workloads.iter().find(|it| it.name == name) else { continue };
+        let [mut own, _] = producer.entries(None);
+        let acks = value(own.remove("acks")?);
+        match property(workload, "acks") {
+            Some(in_config) => *in_config = acks,
+            None => _ = workload.insert("acks", acks),
+        }
+    }
     Some(())
 }
 

@@ -640,11 +640,12 @@ impl Report {
         text + &self.tested_text(look) + &self.modes_text(look) + &self.known_text()
     }
 
-    /// What a campaign without a failure has tried.
+    /// What a campaign without a failure has tried, and the notes on its scenario.
     fn tested_rows(&self) -> Vec<(&'static str, String)> {
         match &self.tested {
             Some(tested) if self.failures.is_empty() => tested.rows(),
-            _ => Vec::new(),
+            Some(tested) => tested.scenario_rows(),
+            None => Vec::new(),
         }
     }
 

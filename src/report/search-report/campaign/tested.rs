@@ -31,6 +31,9 @@ pub(super) struct TestedReport {
     is_on_copy: bool,
     /// The ways in which the scenario makes a pass weaker than it looks.
     notes: Vec<String>,
+    /// What was ignored or assumed when the scenario was read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    scenario_notes: Vec<String>,
 }
 
 impl TestedReport {
@@ -72,6 +75,7 @@ impl TestedReport {
             fewest_copies: tables.iter().filter_map(|table| table.fewest_copies).min(),
             is_on_copy: campaign.has_copy() || tables.iter().any(|table| table.rates().is_some()),
             notes: all_notes,
+            scenario_notes: own.notes.clone(),
         }
     }
 
@@ -129,7 +133,13 @@ impl TestedReport {
         for note in &self.notes {
             rows.push(("Note", note.clone()));
         }
+        rows.extend(self.scenario_rows());
         rows
+    }
+
+    /// The rows that also apply to a campaign with a failure.
+    pub fn scenario_rows(&self) -> Vec<(&'static str, String)> {
+        self.scenario_notes.iter().map(|note| ("Note", note.clone())).collect()
     }
 }
 
