@@ -75,7 +75,7 @@ pub(crate) fn admit<'a>(
 
 /// Completes a saved scenario with the secrets that its file spells out, unless the environment has
 /// them. It needs the user's consent.
-pub(crate) fn with_all_secrets(scenario: &Scenario) -> anyhow::Result<Scenario> {
+fn with_all_secrets(scenario: &Scenario) -> anyhow::Result<Scenario> {
     let file = printable(&scenario.file);
     let of_file = scenario.secrets_of_file().with_context(|| format!("{file} cannot run"))?;
     if !of_file.is_empty() {

@@ -10,6 +10,7 @@ use faultline_durability::{Cluster, Depth, Durability, OnKafka, Plan, PlanError,
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::{SCHEMA, set_options};
 use faultline_runner::pool::lock;
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{Shipped, Source};
 use faultline_teach::course::Course;
 
@@ -102,10 +103,11 @@ impl ClusterFiles {
     /// The options as they are typed, each after a space.
     fn options(&self) -> String {
         let files = [("properties", &self.properties), ("producer", &self.producer)];
+        let word = |path: &PathBuf| shell_word(&path.to_string_lossy());
         let files = files
             .into_iter()
-            .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())));
-        let scenario = self.scenario.iter().map(|path| format!(" {}", path.display()));
+            .filter_map(|(name, path)| Some(format!(" --{name} {}", word(path.as_ref()?))));
+        let scenario = self.scenario.iter().map(|path| format!(" {}", word(path)));
         let kafka = self.kafka.iter().map(|kafka| format!(" --kafka {kafka}"));
         scenario.chain(kafka).chain(files).chain([set_options(&self.set)]).collect()
     }

@@ -4,8 +4,8 @@
 use std::fs;
 
 use anyhow::bail;
-use faultline_run_report::page::quote;
 use faultline_runner::pool::cores;
+use faultline_scenario::escape::shell_word;
 
 use crate::suites::shell;
 use crate::{measured, root};
@@ -38,7 +38,7 @@ pub fn measure() -> anyhow::Result<bool> {
     // outside this one.
     let directory = tempfile::tempdir()?;
     let clone = directory.path();
-    let [from, to] = [root(), clone].map(|path| quote(&path.to_string_lossy()));
+    let [from, to] = [root(), clone].map(|path| shell_word(&path.to_string_lossy()));
     anyhow::ensure!(
         shell(&format!("git clone --quiet {from} {to}"))?,
         "cannot clone the repository"

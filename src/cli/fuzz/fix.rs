@@ -7,9 +7,9 @@ use faultline_fuzz::campaign::UserScenario;
 use faultline_fuzz::incidents::Table;
 use faultline_run_report::files::save_confirmation;
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::quote;
 use faultline_runner::pool::cores;
 use faultline_scenario::Scenario;
+use faultline_scenario::escape::shell_word;
 use faultline_search_report::campaign::FixReport;
 
 use crate::{inform, pool};
@@ -55,7 +55,7 @@ pub(super) fn find(
         && report.is_complete()
     {
         let path = save_confirmation(&folder, &name, both)?.path().display().to_string();
-        report.confirmation = Some(format!("faultline run {} --on kafka", quote(&path)));
+        report.confirmation = Some(format!("faultline run {} --on kafka", shell_word(&path)));
     }
     Ok(Some(report))
 }

@@ -210,7 +210,7 @@ impl Selection {
         }))?;
 
         for saved in &selection.scenarios {
-            restore_withheld(saved, &mut selection.runs);
+            restore_secrets(saved, &mut selection.runs)?;
         }
         Ok(selection)
     }
@@ -276,27 +276,35 @@ fn variant_of(run: &SavedRun, scenario: &Scenario) -> Result<usize, String> {
     index.ok_or_else(|| format!("it has no variant {}", run.variant_text()))
 }
 
-/// Gives the admitted runs of a scenario the values that its report does not store, and says where
-/// they come from. That reads the file which the report names.
-fn restore_withheld(saved: &SavedScenario, runs: &mut [SelectedRun]) {
+/// Gives the admitted runs of a scenario the values that its report does not store. That may read
+/// the file which the report names.
+fn restore_secrets(saved: &SavedScenario, runs: &mut [SelectedRun]) -> anyhow::Result<()> {
     let mut runs = runs.iter_mut().filter(|run| run.saved.file == saved.file).peekable();
-    let Some(first) = runs.peek() else { return };
-    if saved.withheld.is_empty() || !are_commands_allowed() {
-        return;
+    let Some(first) = runs.peek() else { return Ok(()) };
+    let Input { scenario, text } = &*first.input;
+    if !scenario.has_commands() || !are_commands_allowed() {
+        return Ok(());
     }
 
-    let mut scenario = first.input.scenario.clone();
-    let missing = saved.restore_withheld(&mut scenario);
-    let source = if missing.is_empty() {
-        format!("{} have the values that {} has now", saved.withheld.iter().join(", "), saved.file)
-    } else {
-        let names = missing.iter().join(", ");
-        format!("the program runs without {names}, which {} no longer has", saved.file)
-    };
-    inform(&format!("note: {source}. A report stores no variables or logins."));
+    let mut scenario = scenario.clone().with_secrets(&scenario.secrets_of_file()?);
+    let mut text = text.clone();
+    if !saved.withheld.is_empty() {
+        let missing = saved.restore_withheld(&mut scenario);
+        text = render(&scenario, &[]);
 
-    let input = Arc::new(Input { text: render(&scenario, &[]), scenario });
+        let source = if missing.is_empty() {
+            let names = saved.withheld.iter().join(", ");
+            format!("{names} have the values that {} has now", saved.file)
+        } else {
+            let names = missing.iter().join(", ");
+            format!("the program runs without {names}, which {} no longer has", saved.file)
+        };
+        inform(&format!("note: {source}. This report stores no variables or logins."));
+    }
+
+    let input = Arc::new(Input { scenario, text });
     for run in runs {
         run.input = input.clone();
     }
+    Ok(())
 }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use faultline_run_report::Verdict;
 use faultline_run_report::folder::OutputFolder;
-use faultline_scenario::escape::{file_name, printable, shell_word};
-use faultline_scenario::{SavedScenario, separate};
+use faultline_scenario::escape::{file_name, printable};
+use faultline_scenario::{Needs, SavedScenario, separate};
 use serde::{Deserialize, Serialize};
 
 use super::saved::SavedRun;
@@ -51,6 +51,8 @@ pub struct Unrepeated {
     refusal: Option<String>,
     /// `None` if the file could not be written.
     saved_as: Option<String>,
+    #[serde(skip)]
+    needs: Needs,
 }
 
 impl StoredResult {
@@ -101,7 +103,8 @@ impl Unrepeated {
                 None
             }
         };
-        Unrepeated { file: scenario.file.clone(), refusal, saved_as }
+        let needs = scenario.parse().map(|scenario| scenario.needs()).unwrap_or_default();
+        Unrepeated { file: scenario.file.clone(), refusal, saved_as, needs }
     }
 
     /// Says why it is refused, and how to get a new report.
@@ -114,7 +117,7 @@ impl Unrepeated {
         if let Some(path) = &self.saved_as {
             let step = if self.refusal.is_some() { "Correct it, and then make" } else { "Make" };
             lines.push(format!("The scenario is saved as {path}. {step} a new report:"));
-            lines.push(format!("  faultline run {}", shell_word(path)));
+            lines.push(format!("  {}", self.needs.run_command(path)));
         }
         lines
     }

@@ -6,6 +6,7 @@ use faultline_fuzz::incidents::{IncidentResult, Row};
 use faultline_run_report::chart::{Grid, GridCell, GridRow, Picture, Shade, number};
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::{Harm, Look, wrap};
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{Scenario, render};
 use itertools::Itertools as _;
 use serde_json::json;
@@ -111,7 +112,8 @@ impl Durability<'_> {
             notes.push(words.say("on-copy", fields));
         }
         if let Some(demand) = self.plan.demand.as_ref().filter(|it| !it.others.is_empty()) {
-            let fields = json!({ "names": demand.others, "file": self.plan.written.file });
+            let fields =
+                json!({ "names": demand.others, "file": shell_word(&self.plan.written.file) });
             notes.push(words.say("left-to-fuzz", fields));
         }
         notes

@@ -5,6 +5,7 @@
 //! A template extends `page.html`, and fills its blocks `title`, `kind`, `nav`, `style` and `body`.
 //! A report includes `cards.css` in its style.
 
+pub use faultline_scenario::escape::shell_word as quote;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, HtmlEscape, context};
 use serde::Serialize;
@@ -72,17 +73,6 @@ pub fn seeds(first: u64, count: u64) -> Text {
     }
     let last = first.wrapping_add(count - 1);
     Text::say("seed-range", json!({ "first": first.to_string(), "last": last.to_string() }))
-}
-
-/// Quotes a word for a shell, if it needs that. The word may come from a stranger's file, and users
-/// paste the commands that we print.
-pub fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "-_./=,:+@%".contains(c);
-    if !word.chars().all(is_plain) {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    } else {
-        word.to_owned()
-    }
 }
 
 /// The command that runs a saved scenario.

@@ -3,10 +3,10 @@
 use faultline_checker::{CheckName, CheckResult};
 use faultline_protocol::defect::{Defect, Release, SEPARATOR};
 use faultline_scenario::consent_option;
+use faultline_scenario::escape::shell_word;
 use faultline_verdict::ruling_in;
 use serde_json::json;
 
-use crate::page::quote;
 use crate::player::{Texts, in_all_languages};
 use crate::{CheckedRun, FaultReport, Harm, Language};
 
@@ -34,7 +34,7 @@ pub(crate) fn command_of(run: &CheckedRun) -> Option<String> {
 /// The arguments with which a command reads the scenario of a run.
 pub(crate) fn scenario_arguments(run: &CheckedRun) -> String {
     let consent = consent_option(run.has_commands);
-    format!("{}{consent}{}", quote(&run.file), set_options(&run.overrides))
+    format!("{}{consent}{}", shell_word(&run.file), set_options(&run.overrides))
 }
 
 /// The arguments that choose the scenario and the variant of a run.
@@ -42,12 +42,12 @@ pub(crate) fn run_arguments(run: &CheckedRun) -> String {
     if run.variant.is_empty() {
         return scenario_arguments(run);
     }
-    format!("{} --variant {}", scenario_arguments(run), quote(&run.label))
+    format!("{} --variant {}", scenario_arguments(run), shell_word(&run.label))
 }
 
 /// The options `--set` as they are typed, each after a space.
 pub fn set_options(overrides: &[String]) -> String {
-    overrides.iter().map(|setting| format!(" --set {}", quote(setting))).collect()
+    overrides.iter().map(|setting| format!(" --set {}", shell_word(setting))).collect()
 }
 
 /// Whether its variant switches a defect on, or the run reached one that did harm. A defect

@@ -3,6 +3,7 @@
 use faultline_run_report::page::{self, Origin};
 use faultline_run_report::player::{PICTURE_MODULES, Tab, Texts, picture_html};
 use faultline_run_report::{Text, modules, script};
+use faultline_scenario::escape::shell_word;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Serialize;
@@ -58,7 +59,7 @@ impl Chapter {
         page.render(&Origin {
             input: Text::verbatim(name),
             seeds: Some(page::seeds(self.scenario.seed, 1)),
-            command: Some(format!("faultline learn {argument}")),
+            command: Some(format!("faultline learn {}", shell_word(&argument))),
             neighbours: None,
         })
     }

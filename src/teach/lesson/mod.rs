@@ -19,6 +19,7 @@ use faultline_run_report::player::{
 };
 use faultline_run_report::{CheckedRun, Text, modules, script, value_text};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{Scenario, ShippedScenario, Variant, When, label_has};
 use faultline_timeline::progress::Progress;
 use minijinja::context;
@@ -339,7 +340,7 @@ impl Lesson {
             input: Text::verbatim(name),
             seeds: Some(page::seeds(self.scenario.seed, 1)),
             command: Some(number.map_or_else(
-                || format!("faultline learn {name}.toml"),
+                || format!("faultline learn {}", shell_word(&format!("{name}.toml"))),
                 |(number, _)| format!("faultline learn {number}"),
             )),
             neighbours: site

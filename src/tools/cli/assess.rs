@@ -9,8 +9,9 @@ use faultline_cli::{Exit, announce_report, complain, pool, print, schema, stdout
 use faultline_inventory::{Inputs, Inventory};
 use faultline_run_report::Text;
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::{self, Origin, quote};
+use faultline_run_report::page::{self, Origin};
 use faultline_scenario::FileKind;
+use faultline_scenario::escape::shell_word;
 
 /// Only an assessment with something to fix has these files.
 const FIXES: [&str; 2] = [SCRIPT, "reassignment.json"];
@@ -207,9 +208,9 @@ fn origin(args: &AssessArgs) -> Origin {
     let options = args.producer.iter().map(|text| ("producer", Some(text.clone()))).chain(options);
     let options = options.chain(args.require.iter().map(|rule| ("require", Some(rule.clone()))));
     let options =
-        options.filter_map(|(option, value)| Some(format!(" --{option} {}", quote(&value?))));
+        options.filter_map(|(option, value)| Some(format!(" --{option} {}", shell_word(&value?))));
     let words: String =
-        files.iter().map(|file| format!(" {}", quote(file))).chain(options).collect();
+        files.iter().map(|file| format!(" {}", shell_word(file))).chain(options).collect();
 
     let others = args.producer.iter().cloned().chain(args.policy.iter().map(name));
     let live = args.bootstrap_server.iter().map(|server| format!("the cluster at {server}"));

@@ -5,6 +5,7 @@ use std::fmt::{self, Write as _};
 use std::path::Path;
 
 use faultline_run_report::{SCHEMA, count};
+use faultline_scenario::escape::shell_word;
 use serde::Serialize;
 
 use super::{Alarm, Alone, Plan as _, Played, RealCampaign};
@@ -138,7 +139,8 @@ impl<'a> RealReport<'a> {
         }
 
         let command = |file: &str| {
-            format!("faultline run {} {}", directory.join(file).display(), self.options)
+            let path = shell_word(&directory.join(file).to_string_lossy());
+            format!("faultline run {path} {}", self.options)
         };
         for Cause { cause, known, cases } in &self.causes {
             let kind = known.map_or("New".to_owned(), |name| format!("Known as {name}"));
