@@ -353,22 +353,3 @@ fn a_bad_line_of_input_is_named() {
     let (code, text) = faultline(here.path(), &["test", "--input", "in.jsonl", "--", "true"]);
     assert!(code == 2 && text.contains("in.jsonl:2:2: each line"), "{text}");
 }
-
-#[test]
-fn a_report_stores_no_variable_of_a_program_and_replay_takes_them_from_the_file() {
-    let Some(here) = place() else { return };
-    let here = here.path();
-    let secrets = "environment = { TOKEN = 'hunter2' }\nlogins = { ann = 'hunter3' }\n";
-    write_scenario(here, "sleep ${#TOKEN}", secrets);
-    assert_eq!(faultline(here, &["run", "job.toml", "--allow-commands", "--out", "out"]).0, 0);
-
-    for file in fs::read_dir(here.join("out")).unwrap().flatten() {
-        assert!(!fs::read_to_string(file.path()).unwrap().contains("hunter"), "{file:?}");
-    }
-    let (code, text) = faultline(here, &["replay", "out", "--allow-commands"]);
-    assert!(code == 0 && text.contains("TOKEN, ann have the values"), "{text}");
-
-    fs::remove_file(here.join("job.toml")).unwrap();
-    let (_, text) = faultline(here, &["replay", "out", "--allow-commands"]);
-    assert!(text.contains("runs without TOKEN, ann"), "{text}");
-}

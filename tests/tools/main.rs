@@ -8,7 +8,9 @@ mod consent;
 mod folders;
 mod hand_over;
 mod on_kafka;
+mod secrets;
 mod serve;
+mod text;
 
 /// The program `faultline`. Cargo names only the programs of the package under test, and this one
 /// lies beside them.
