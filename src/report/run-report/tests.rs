@@ -677,6 +677,8 @@ fn a_report_directory_holds_page_history_and_trace() {
     assert_eq!(page.matches("src=").count(), 1, "it only tests whether its neighbours are there");
     let page = page.replace(env!("CARGO_PKG_VERSION"), "[version]");
     let page = page.replace(include_str!("templates/page.css"), "[common styles]");
+    let script = crate::script::link(crate::modules!("script": language));
+    let page = page.replace(&script, "[common script]");
     insta::assert_snapshot!("page", without_charts(&without_player(&page)));
 }
 

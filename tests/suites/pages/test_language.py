@@ -85,13 +85,14 @@ def test_a_link_within_a_report_keeps_the_language(page, player, loss_report, an
     expect_language(page, "zh")
 
 
-def test_an_english_index_passes_the_language_on(page, player, loss_report, any_browser):
+@pytest.mark.parametrize("link", ["#start li:nth-child(2) a", ".chart svg a"])
+def test_an_english_index_passes_the_language_on(page, player, loss_report, any_browser, link):
     visit(page, loss_report)
     player.language_button.first.click()
 
     follow(page, ".home")
     expect_language(page, "en")
-    follow(page, "#start li:nth-child(2) a")
+    follow(page, link)
     expect_language(page, "zh")
 
 

@@ -70,10 +70,14 @@ function writeAddress(code) {
 /** Adds the language to a link that is about to be used. A link to a translation has its own. @param {Event} event */
 function passOn({ target }) {
   const link = target instanceof Element ? target.closest('a[href]') : null;
-  if (!(link instanceof HTMLAnchorElement)) return;
-  const code = link.hreflang || chosen;
-  const isNeighbour = link.host === location.host && link.pathname !== location.pathname && link.pathname.endsWith('.html');
-  if (code && isNeighbour) link.search = `lang=${code}`;
+  const code = link?.getAttribute('hreflang') ?? chosen;
+  if (!link || !code) return;
+
+  // The links of charts are SVG elements, which have their address only as an attribute.
+  const address = new URL(link.getAttribute('href') ?? '', location.href);
+  if (address.host !== location.host || address.pathname === location.pathname || !address.pathname.endsWith('.html')) return;
+  address.searchParams.set('lang', code);
+  link.setAttribute('href', address.href);
 }
 
 for (const type of ['pointerdown', 'contextmenu', 'click']) addEventListener(type, passOn, true);
