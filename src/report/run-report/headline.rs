@@ -244,7 +244,7 @@ pub fn result(run: &CheckedRun) -> String {
 
 /// Words the first harm, unless the sentence about the data begins with it.
 fn lead(run: &CheckedRun, Total { kind, amount, .. }: Total) -> Option<String> {
-    let seconds = amount / 1_000;
+    let time = Language::English.duration(amount);
     let is_asked = run.question.is_some_and(|question| question.harm == Some(kind));
 
     match kind {
@@ -262,18 +262,17 @@ fn lead(run: &CheckedRun, Total { kind, amount, .. }: Total) -> Option<String> {
             Some(format!("{} read", count(amount, "aborted record")))
         }
         Harm::TOMBSTONE_MISSED => Some(format!("{} missed", count(amount, "tombstone"))),
-        Harm::WriteOutage => Some(format!("write outage of {seconds} s")),
-        Harm::CommitOutage => Some(format!("commits failed for {seconds} s")),
-        Harm::Stall => Some(format!(
-            "group {} stalled for {seconds} s",
-            run.metrics.consumers.stalled()?.group
-        )),
+        Harm::WriteOutage => Some(format!("write outage of {time}")),
+        Harm::CommitOutage => Some(format!("commits failed for {time}")),
+        Harm::Stall => {
+            Some(format!("group {} stalled for {time}", run.metrics.consumers.stalled()?.group))
+        }
         Harm::ProcessingDelay => {
             let (reading, wait) = run.metrics.consumers.latest()?;
             if wait.is_of_producer() {
-                Some(format!("records up to {seconds} s late from slow writes"))
+                Some(format!("records up to {time} late from slow writes"))
             } else {
-                Some(format!("group {} up to {seconds} s behind", reading.group))
+                Some(format!("group {} up to {time} behind", reading.group))
             }
         }
         // The sentence about the data has these, or the reason why the run failed.

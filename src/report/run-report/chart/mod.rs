@@ -83,13 +83,14 @@ pub fn duration(micros: u64) -> String {
 
 fn duration_in(micros: u64, language: Language) -> String {
     let ms = micros as f64 / 1e3;
-    let s = micros as f64 / 1e6;
+    // The answer rounds a half up, which the formatting of a float does not.
+    let tenths = (micros + 50_000) / 100_000;
     let (message, amount) = match micros {
         ..995 => ("in-milliseconds", format!("{ms:.2}")),
         995..9_950 => ("in-milliseconds", format!("{ms:.1}")),
         9_950..999_500 => ("in-milliseconds", format!("{ms:.0}")),
-        999_500..99_950_000 => ("in-seconds", format!("{s:.1}")),
-        _ => ("in-seconds", number(s.round() as u64)),
+        999_500..99_950_000 => ("in-seconds", format!("{}.{}", tenths / 10, tenths % 10)),
+        _ => ("in-seconds", number((micros + 500_000) / 1_000_000)),
     };
     language.say(message, json!({ "amount": amount }))
 }

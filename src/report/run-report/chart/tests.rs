@@ -131,6 +131,13 @@ fn the_texts_of_a_full_grid_stay_apart() {
 }
 
 #[test]
+fn a_chart_rounds_a_time_as_the_answer_does() {
+    for ms in [1_049, 1_050, 4_850, 4_949, 68_950, 99_949, 100_500] {
+        assert_eq!(duration(ms * 1_000), Language::English.duration(ms));
+    }
+}
+
+#[test]
 fn the_title_of_an_example_names_its_scenario() {
     let picture = of_example("a < b", "c", &[run("acks=1", 5, 0), run("acks=all", 0, 0)]);
     assert!(picture.svg().contains("<title>In a &lt; b: Only acks=all"), "{}", picture.title);
