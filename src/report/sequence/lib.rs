@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use faultline_explanation::Explanation;
 use faultline_protocol::{ErrorCode, ErrorName, TopicPartition};
-use faultline_statement::words::Language;
+use faultline_statement::words::{self, Language};
 use faultline_statement::{Fact, Role, Statement};
 use faultline_trace::{broker_of, is_controller, on_target};
 use faultline_world::Time;
@@ -142,6 +142,7 @@ impl Needs {
 enum Text {
     Statement(Box<Statement>),
     Message(&'static str, Json),
+    Worded(words::Text),
     /// The caller words the harm.
     Harm,
 }
@@ -173,11 +174,12 @@ impl Sequence {
     fn arrange(scope: &Scope<'_>, messages: &[Message], needs: &Needs) -> Option<Sequence> {
         let arrows = arrows::choose(scope, messages);
         let notes = scope.notes(&arrows, needs);
+        let begin = begin_of(&arrows, &notes)?;
 
         let ends = arrows.iter().flat_map(|it| [it.from, it.to]);
         let named = notes.iter().filter(|it| it.machines.len() <= 3).flat_map(|it| &it.machines);
-        let machines = ends.chain(named.copied()).sorted_by_key(|it| (column(it), it.as_str()));
-        let begin = arrows.iter().map(|it| it.sent).chain(notes.iter().map(|it| it.at)).min()?;
+        let machines = ends.chain(named.copied()).chain(scope.leaders_hit());
+        let machines = machines.sorted_by_key(|it| (column(it), it.as_str()));
         let coordinators = messages::coordinators(messages, &arrows, begin);
         let lane = |machine| scope.lane(machine, begin, coordinators.contains(&machine));
         let lanes = Vec::from_iter(machines.dedup().map(lane));
@@ -209,6 +211,11 @@ impl Sequence {
         }
         Some(language.say("diagram-settings", json!({ "settings": self.settings })))
     }
+}
+
+/// The time of a diagram's first row.
+fn begin_of(arrows: &[Arrow], notes: &[Note]) -> Option<Duration> {
+    arrows.iter().map(|it| it.sent).chain(notes.iter().map(|it| it.at)).min()
 }
 
 /// The time up to which a diagram needs frames.
@@ -256,10 +263,22 @@ fn since(at: Time, start: Time) -> Duration {
     at.max(start).since(start)
 }
 
+/// A moment with the milliseconds that the answer gives it.
+fn time_text(at: Duration) -> String {
+    format!("{}.{:03} s", at.as_secs(), at.subsec_millis())
+}
+
 /// Whether every client gets this error when it starts.
 fn is_routine(error: ErrorCode) -> bool {
     use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, MemberIdRequired};
     matches!(error, CoordinatorLoadInProgress | CoordinatorNotAvailable | MemberIdRequired)
+}
+
+impl Lane {
+    /// Writes a text below the name of its machine, in place of a role.
+    pub fn describe(&mut self, text: words::Text) {
+        self.role = Some(Text::Worded(text));
+    }
 }
 
 impl Note {
@@ -281,7 +300,7 @@ impl Note {
     fn fact(&self) -> Option<&Fact> {
         match &self.text {
             Text::Statement(statement) => Some(&statement.fact),
-            Text::Message(..) | Text::Harm => None,
+            Text::Message(..) | Text::Worded(_) | Text::Harm => None,
         }
     }
 }
@@ -291,6 +310,7 @@ impl Text {
         match self {
             Text::Statement(statement) => language.note(statement),
             Text::Message(message, fields) => language.say(message, fields.clone()),
+            Text::Worded(text) => text.get(language).to_owned(),
             Text::Harm => harm.to_owned(),
         }
     }

@@ -1,10 +1,11 @@
 //! Writes a diagram in the syntax of Mermaid, which tickets and wikis draw.
 
+use faultline_scenario::escape::printable;
 use faultline_statement::words::Language;
 use itertools::Itertools as _;
 
 use crate::layout::wrapped;
-use crate::{Arrow, Note, Sequence};
+use crate::{Arrow, Note, Sequence, time_text};
 
 /// The pixels for about 32 letters.
 const NOTE_WIDTH: f64 = 230.0;
@@ -21,7 +22,7 @@ impl Sequence {
         for (column, lane) in self.lanes.iter().enumerate() {
             let mut name = language.machine_title(&lane.machine);
             if let Some(role) = &lane.role {
-                name += &format!("<br/>{}", role.worded(harm, language));
+                name += &format!("<br/>{}", escaped(&role.worded(harm, language)));
             }
             text += &format!("    participant n{column} as {name}\n");
         }
@@ -41,7 +42,7 @@ impl Sequence {
 
         let text = wrapped(&note.text.worded(harm, language), NOTE_WIDTH, f64::MAX).into_iter();
         let text = text.map(|line| escaped(&line)).join("<br/>");
-        format!("Note over {over}: {mark}{:.3} s<br/>{text}", note.at.as_secs_f64())
+        format!("Note over {over}: {mark}{}<br/>{text}", time_text(note.at))
     }
 
     fn arrow_row(&self, arrow: &Arrow, language: Language) -> String {
@@ -58,7 +59,7 @@ impl Sequence {
 /// Escapes the characters that would end a line of Mermaid, or begin a tag.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
-    for sign in text.chars() {
+    for sign in printable(text).chars() {
         if "#;<>".contains(sign) {
             escaped += &format!("#{};", sign as u32);
         } else {

@@ -6,12 +6,13 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use faultline_scenario::escape::xml;
 use faultline_statement::words::Language;
 use itertools::Itertools as _;
 use serde_json::json;
 
 use crate::layout::{Layout, widest, width_of, wrapped};
-use crate::{Arrow, Lane, Note, Screen, Sequence, Tone, is_routine};
+use crate::{Arrow, Lane, Note, Screen, Sequence, Tone, is_routine, time_text};
 
 /// A longer time between two rows is marked.
 const GAP: Duration = Duration::from_secs(1);
@@ -107,7 +108,7 @@ impl Sequence {
              font-family=\"Helvetica,Arial,sans-serif\" font-size=\"13\" text-anchor=\"middle\">\n\
              <rect width=\"{width}\" height=\"{height}\" fill=\"#fff\"/>\n\
              {lanes}{lines}{front}</svg>\n",
-            escaped(&language.say("diagram-of", json!({ "harm": harm })))
+            xml(&language.say("diagram-of", json!({ "harm": harm })))
         )
     }
 
@@ -140,7 +141,7 @@ impl Canvas<'_> {
         let weight = if weight == Weight::Bold { " font-weight=\"700\"" } else { "" };
         for (nth, line) in lines.iter().enumerate() {
             let y = top + 12.0 + LINE * nth as f64;
-            let line = escaped(line);
+            let line = xml(line);
             let _ = writeln!(
                 self.front,
                 "<text x=\"{x}\" y=\"{y}\" fill=\"{color}\"{weight}>{line}</text>"
@@ -395,12 +396,4 @@ impl Canvas<'_> {
 fn color(arrow: &Arrow) -> &'static str {
     let is_rejected = arrow.error.is_some_and(|error| !is_routine(error));
     if is_rejected || arrow.arrived.is_none() || arrow.is_late() { AMBER } else { INK }
-}
-
-fn time_text(at: Duration) -> String {
-    format!("{}.{:03} s", at.as_secs(), at.subsec_millis())
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }

@@ -109,6 +109,7 @@ fn check(scenario: &Scenario, variant: usize) -> usize {
         check_red(&sequence.svg("", Language::English, Screen::Wide), &needs.faults);
     }
     check_red(&diagram.svg(Language::English), &explanation.root);
+    check_only_leaders_acknowledge(&diagram.mermaid(Language::English));
     for language in Language::ALL {
         let mermaid = diagram.mermaid(language);
         assert!(mermaid.contains('✕') && !mermaid.contains('{'), "{name}: {mermaid}");
@@ -116,6 +117,37 @@ fn check(scenario: &Scenario, variant: usize) -> usize {
         check_fits_phone(&diagram.svg(language));
     }
     arrows.len()
+}
+
+/// A broker that begins as a follower is shown to lead before it acknowledges a record.
+fn check_only_leaders_acknowledge(mermaid: &str) {
+    let heads = mermaid.lines().filter(|line| line.contains("participant"));
+    for (column, _) in heads.enumerate().filter(|(_, head)| head.contains("<br/>follower")) {
+        let response = format!("    n{column}-->>");
+        let acknowledges = |line: &str| {
+            line.starts_with(&response)
+                && line.contains("Produce response")
+                && line.contains("offset")
+        };
+        let Some(first) = mermaid.lines().position(acknowledges) else { continue };
+
+        let own_note = format!("Note over n{column}:");
+        let leads = |line: &str| line.contains(&own_note) && line.contains("leads in epoch");
+        assert!(mermaid.lines().take(first).any(leads), "n{column}: {mermaid}");
+    }
+}
+
+#[test]
+fn a_wait_for_a_dead_leader_shows_its_fault_its_lane_and_its_successor() {
+    let scenario = load("scenarios/production/pipeline-in-three-zones.toml".as_ref()).unwrap();
+    let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::for_diagram());
+    let report = CheckedRun::of(&scenario, 0, &outcome);
+    let mermaid = diagram_of(&report, &outcome).unwrap().mermaid(Language::English);
+
+    for part in ["Fault 1: power loss", "Broker 4<br/>leader", "Produce response<br/>offset"] {
+        assert!(mermaid.contains(part), "{part}: {mermaid}");
+    }
+    check_only_leaders_acknowledge(&mermaid);
 }
 
 const RED: &str = "#c22a3a";

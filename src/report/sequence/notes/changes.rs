@@ -2,6 +2,7 @@
 //! explanation.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use faultline_explanation::{fact_of, faults};
 use faultline_protocol::BrokerId;
@@ -12,10 +13,11 @@ use faultline_protocol::reasons::DecisionReason;
 use faultline_statement::{Anchor, Fact, Role, Statement};
 use faultline_trace::{MemberEvent, TraceEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
+use kafka_protocol::messages::ApiKey::{Fetch, Produce, ShareFetch};
 use serde_json::json;
 
 use super::{EVENTS_MIN, Scope};
-use crate::{LATE, Note, Text};
+use crate::{Arrow, LATE, Note, Text};
 
 /// The most changes that are drawn. Those nearest to the harm are kept.
 const CHANGES_MAX: usize = 9;
@@ -75,6 +77,34 @@ impl Scope<'_> {
 
         self.keep_nearest(&mut all);
         all
+    }
+
+    /// For each response about records, the last change of its sender's role since the diagram's
+    /// `begin`. The head of a lane has only the first role, so without these a follower would seem
+    /// to act as a leader.
+    pub(super) fn roles_behind(&self, arrows: &[Arrow], begin: Duration) -> Vec<Note> {
+        use ReplicaEvent::{BecameFollower, BecameLeader};
+
+        let mut roles = Vec::new();
+        let mut before = Before::default();
+        for (number, event) in self.events() {
+            let change = before.apply(self, event);
+            if let Some(Change::Text(text)) = change
+                && let TraceKind::Observed(Observation::Replica(_, step)) = &event.what
+                && matches!(step, BecameLeader { .. } | BecameFollower { .. })
+                && self.time(event) > begin
+            {
+                roles.push(Note::step(self.time(event), vec![event.machine], number, text));
+            }
+        }
+
+        let responses = arrows
+            .iter()
+            .filter(|arrow| !arrow.is_request && matches!(arrow.api, Produce | Fetch | ShareFetch));
+        let role_of = |arrow: &Arrow| {
+            roles.iter().rfind(|role| role.machines == [arrow.from] && role.at <= arrow.sent)
+        };
+        responses.filter_map(role_of).cloned().collect()
     }
 
     fn is_in_period(&self, event: &TraceEvent) -> bool {

@@ -18,7 +18,9 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 use serde_json::json;
 
-use crate::{Arrow, Capture, LATE, Lane, Needs, Note, Text, Tone, partition_of, period_of, since};
+use crate::{
+    Arrow, Capture, LATE, Lane, Needs, Note, Text, Tone, begin_of, partition_of, period_of, since,
+};
 
 /// The most statements of an explanation that are drawn. Its causes are the last to be dropped.
 const STATEMENTS_MAX: usize = 14;
@@ -205,6 +207,35 @@ impl<'a> Scope<'a> {
         machines.collect()
     }
 
+    /// The brokers on which the explanation depends, although they may have no event in it: the
+    /// first leader of its partition, and those for which its clients have waited.
+    fn awaited_brokers(&self) -> Vec<Name> {
+        let mut brokers = Vec::from_iter(self.state(self.begin).map(|state| state.leader));
+        for statement in &self.statements {
+            if let Fact::Waited { broker, .. } = statement.fact {
+                brokers.extend(broker);
+            }
+        }
+        brokers.into_iter().map(|broker| Name::of(&machine_of(broker))).collect()
+    }
+
+    /// The brokers that led the partition when a drawn fault hit them. They get a lane even if the
+    /// fault has hit too many machines to give each one.
+    pub fn leaders_hit(&self) -> Vec<Name> {
+        let mut leaders = Vec::new();
+        for fault in &self.faults {
+            let Some(state) = self.state(self.time(&self.capture.trace[fault.start])) else {
+                continue;
+            };
+            let leader = machine_of(state.leader);
+            let [targets, _] = faults::sides(&self.capture.faults[&fault.index]);
+            if targets.contains(&leader) {
+                leaders.push(Name::of(&leader));
+            }
+        }
+        leaders
+    }
+
     /// Whether the fault with this index has hit a message by the end of the diagram.
     fn has_hit(&self, fault: usize) -> bool {
         self.events().any(|(_, event)| {
@@ -246,7 +277,8 @@ impl<'a> Scope<'a> {
             Action::Admin(_) => true,
             _ if self.is_thin() => true,
             _ => {
-                let machines = self.machines();
+                let mut machines = self.machines();
+                machines.extend(self.awaited_brokers());
                 faults::sides(fault).concat().iter().any(|hit| machines.contains(&Name::of(hit)))
             }
         }
@@ -298,6 +330,13 @@ impl<'a> Scope<'a> {
             event: usize::MAX,
             text: Text::Harm,
         });
+
+        let begin = begin_of(arrows, &notes).expect("the harm has a note");
+        for role in self.roles_behind(arrows, begin) {
+            if notes.iter().all(|note| note.event != role.event) {
+                notes.push(role);
+            }
+        }
 
         notes.sort_by_key(|note| (note.at, note.event, note.tone == Tone::Step));
         notes
