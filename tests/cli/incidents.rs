@@ -285,6 +285,21 @@ fn a_fix_is_played_against_the_table() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_markdown_for_a_change_request_has_the_price_and_what_still_fails() {
+    let weak = MIN_ISR_1.replace("'all'", "1").replace("'crash'", "'crash', 'slow'");
+    let here = directory_with(&weak.replace("machines = 1", "machines = 3"));
+    shell("faultline fuzz mine.toml --out out", &here);
+
+    let page = std::fs::read_to_string(here.path().join("out/campaign.html")).unwrap();
+    let (_, rest) = page.split_once("| Who | Change |").expect(&page);
+    let (markdown, _) = rest.split_once("</pre>").unwrap();
+    for part in ["which still fail: 3 replicas lose all data", "Price: "] {
+        assert!(markdown.contains(part), "{part}: {markdown}");
+    }
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn one_list_repairs_all_rows_but_the_one_that_no_setting_can_pass() {
     let (code, text) = fuzz(include_str!("../fixtures/fixes/small.toml"), "");
     assert_eq!(code, 1);

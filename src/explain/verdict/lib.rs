@@ -57,7 +57,7 @@ pub use recording::{FaultReport, Recording};
 pub use results::ResultReport;
 pub use run::CheckedRun;
 pub use seeds::{ClosestSeed, FurtherSeeds, HarmOnSeeds, SlowLinks};
-pub use settings::{Bug, ConsumerSettings, ProducerSettings, Settings, TopicSettings};
+pub use settings::{Affiliation, Bug, ConsumerSettings, ProducerSettings, Settings, TopicSettings};
 
 /// The version of the JSON of all commands.
 pub const SCHEMA: u32 = 1;

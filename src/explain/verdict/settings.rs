@@ -6,7 +6,7 @@ use std::time::Duration;
 use faultline_checker::check::acks_name;
 use faultline_config::{ConsumerConfig, ReplicaSelector};
 use faultline_protocol::defect::Release;
-use faultline_scenario::{EndingKind, Role, Variant, topology};
+use faultline_scenario::{EndingKind, Role, Variant, Workload, topology};
 use serde::Serialize;
 
 /// The settings that decide what may become of a record, of every producer, consumer and topic.
@@ -35,6 +35,9 @@ pub struct Settings {
     /// The members with `end = "crash"`.
     #[serde(skip)]
     pub crashing_members: BTreeSet<String>,
+    /// The group or the topic of each simulated client.
+    #[serde(skip)]
+    pub affiliations: BTreeMap<String, Affiliation>,
     #[serde(skip)]
     pub brokers: u32,
     /// The rack of each machine that has one.
@@ -43,6 +46,14 @@ pub struct Settings {
     /// Known defects that are on, with what they do.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub defects: BTreeMap<String, String>,
+}
+
+/// The part of a scenario by which its author knows a client, whose own name is only a number.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[serde(tag = "kind", content = "name", rename_all = "kebab-case")]
+pub enum Affiliation {
+    Group(String),
+    Topic(String),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -106,6 +117,19 @@ impl std::fmt::Display for Bug {
     }
 }
 
+impl Affiliation {
+    /// Returns `None` for a user's program, which its author has named.
+    fn of(workload: &Workload) -> Option<Affiliation> {
+        if workload.program().is_some() {
+            return None;
+        }
+        match workload.membership() {
+            Some(membership) => Some(Affiliation::Group(membership.group.clone())),
+            None => workload.topics().first().cloned().map(Affiliation::Topic),
+        }
+    }
+}
+
 impl ConsumerSettings {
     fn of(config: &ConsumerConfig) -> ConsumerSettings {
         ConsumerSettings {
@@ -144,6 +168,10 @@ impl Settings {
             let ending = workload.membership().and_then(|membership| membership.ending.as_ref());
             if ending.is_some_and(|ending| ending.kind == EndingKind::Crash) {
                 settings.crashing_members.insert(name.clone());
+            }
+
+            if let Some(affiliation) = Affiliation::of(workload) {
+                settings.affiliations.insert(name.clone(), affiliation);
             }
 
             match &workload.role {

@@ -5,10 +5,11 @@ use faultline_sequence::{Capture, MissingFrames, Needs, Screen, Sequence};
 use faultline_statement::{Fact, Statement};
 use serde_json::json;
 
+use crate::clients::affiliation_text;
 use crate::explanation::Worded;
 use crate::harm_line::{first_line, harm_of_first_mode, harmed};
 use crate::shown::Shown;
-use crate::{Causes, CheckedRun, Factor, Language};
+use crate::{Causes, CheckedRun, Factor, Language, Text};
 
 /// The sequence diagram of the first failure mode of a run.
 pub struct Diagram<'a> {
@@ -97,8 +98,16 @@ pub fn diagram<'a>(
         return Ok(None);
     };
 
-    let sequence = Sequence::of(explanation, tested_needs(run).as_ref(), capture)?;
-    Ok(sequence.map(|sequence| Diagram { sequence, run, is_of_copy: false }))
+    let Some(mut sequence) = Sequence::of(explanation, tested_needs(run).as_ref(), capture)? else {
+        return Ok(None);
+    };
+
+    for lane in &mut sequence.lanes {
+        if let Some(affiliation) = run.settings.affiliations.get(lane.machine.as_str()) {
+            lane.describe(Text::new(|language| affiliation_text(affiliation, language)));
+        }
+    }
+    Ok(Some(Diagram { sequence, run, is_of_copy: false }))
 }
 
 /// What the line "Needs" names, if experiments have found it.

@@ -2,25 +2,24 @@
 //! adds the histories and traces of the runs that the page shows.
 
 use std::io;
-use std::time::Duration;
 
 use faultline_checker::{CheckName, RunOutcome};
 use faultline_sequence::{Capture, MissingFrames};
 use faultline_timeline::HistoryConfig;
 use serde_json::json;
 
-use super::html::{Pictures, View, html, tab_of, told};
+use super::html::{Pictures, html, tab_of, told};
 use super::index::{self, Row};
 use crate::answer::{CONFIRMATION, EDITED_FILE, answering, confirming_files};
-use crate::chart::{self, IncidentChart, Layout, Marker, Picture};
+use crate::chart::{self, Picture};
 use crate::diagram::{Diagram, capture, diagram};
 use crate::folder::OutputFolder;
-use crate::headline::variant_name;
 use crate::page::{Neighbours, Origin};
-use crate::phrases::{ruling_text, spaced};
+use crate::phrases::ruling_text;
 use crate::player::{Tab, in_all_languages};
 use crate::shown::Shown;
-use crate::{Answer, CheckedRun, Confirmation, Language, Metric, Report, Sample};
+use crate::views::Views;
+use crate::{CheckedRun, Confirmation, Language, Report, Sample};
 
 /// The neighbours of a report that no other page lists.
 pub const UNLISTED: Neighbours = Neighbours::beside("incident.svg");
@@ -35,10 +34,7 @@ const DIAGRAMS: [&str; 3] = ["sequence.svg", "sequence.mmd", "sequence.zh.svg"];
 /// The scenario on which the experiments of a large one have run.
 const SMALL_COPY: &str = "small-copy.toml";
 
-/// A page shows the incident in so many variants, and in the one that its answer is about.
-const VIEWS_MAX: usize = 6;
-
-/// The most bytes that the variants of a scenario keep together for its one diagram.
+/// The most bytes that the variants of a scenario keep together for their diagrams.
 const CAPTURES_BYTES_MAX: usize = 256 << 20;
 
 /// The files to save in addition to the report.
@@ -154,8 +150,6 @@ pub fn write(
         return folder.remove("report.html");
     }
     let leading = told(&detailed);
-    let of_leading =
-        kept.iter().find(|(run, _)| runs[*run].label == leading.label).map(|(_, kept)| kept);
     for run in &detailed {
         let is_leading = run.label == leading.label;
         let suffix = if is_leading { String::new() } else { format!("-{}", file_label(run)) };
@@ -166,21 +160,27 @@ pub fn write(
         save_confirmation(folder, &answering.scenario, both)?;
     }
 
-    let mut pictures = Pictures { views: views(folder, runs, &detailed)?, ..Pictures::default() };
+    let views = Views::new(runs, leading);
+    if let Some(chart) = views.chart_for_file() {
+        chart.save(folder, "incident")?;
+    }
+
+    let mut pictures = Pictures { axes: views.axes(), ..Pictures::default() };
+    for (run, (_, kept)) in detailed.iter().zip(&kept) {
+        let diagram = diagram_of(run, kept);
+        if let Ok(Some(diagram)) = &diagram
+            && run.label == leading.label
+        {
+            save_diagram(folder, diagram)?;
+        }
+        pictures.views.push(views.of_variant(run, &diagram));
+    }
+    pictures.views.extend(views.of_change());
+
     if runs.len() > 1 {
         compare(runs, Language::English).save(folder, "variants")?;
         pictures.variants = in_all_languages(|language| compare(runs, language).html(language));
     }
-
-    let diagram = of_leading.map_or(Ok(None), |kept| diagram_of(leading, kept));
-    if let Ok(Some(diagram)) = &diagram {
-        let [english, mermaid, chinese] = DIAGRAMS;
-        folder.write(english, diagram.svg(Language::English))?;
-        folder.write(mermaid, diagram.mermaid(Language::English))?;
-        folder.write(chinese, diagram.svg(Language::Chinese))?;
-        pictures.diagram = in_all_languages(|language| diagram.html(language));
-    }
-    pictures.lacks_frames = diagram.is_err();
 
     let tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
     let page = html(&detailed, &tabs, runs, &pictures, neighbours);
@@ -213,6 +213,14 @@ fn save_scenarios(folder: &OutputFolder, run: &CheckedRun, suffix: &str) -> io::
     Ok(())
 }
 
+fn save_diagram(folder: &OutputFolder, diagram: &Diagram<'_>) -> io::Result<()> {
+    let [english, mermaid, chinese] = DIAGRAMS;
+    folder.write(english, diagram.svg(Language::English))?;
+    folder.write(mermaid, diagram.mermaid(Language::English))?;
+    folder.write(chinese, diagram.svg(Language::Chinese))?;
+    Ok(())
+}
+
 fn diagram_of<'a>(
     run: &'a CheckedRun,
     kept: &'a Kept,
@@ -222,59 +230,6 @@ fn diagram_of<'a>(
         (Err(_), Some((copy, capture))) => Ok(diagram(copy, capture)?.map(Diagram::of_copy)),
         (own, _) => own,
     }
-}
-
-/// Charts the incident in each variant, and with the best change. The chart of the run that the
-/// page follows is also saved.
-fn views(
-    folder: &OutputFolder,
-    all: &[CheckedRun],
-    detailed: &[&CheckedRun],
-) -> io::Result<Vec<View>> {
-    let leading = told(detailed);
-    let asked = match leading.question {
-        Some(question) => question.metric.parse::<Metric>().ok(),
-        None => leading.harms.first().and_then(|harm| harm.kind.metric()),
-    };
-    let answer = Answer::of(all, Language::English);
-    let marker = |(ms, is_harm)| Marker { at: Duration::from_millis(ms), is_harm };
-    let markers = Vec::from_iter(answer.moments().map(marker));
-
-    let mut views = Vec::new();
-    let mut add = |run: &CheckedRun, name: &dyn Fn(Language) -> String| -> io::Result<()> {
-        let Some(series) = &run.series else { return Ok(()) };
-        let is_leading = std::ptr::eq(run, leading);
-        let markers = if is_leading { &markers[..] } else { &[] };
-        let incident = IncidentChart { run, series, asked, markers };
-
-        if is_leading {
-            incident.draw(Layout::File, Language::English).save(folder, "incident")?;
-        }
-        let charts = in_all_languages(|language| {
-            chart::for_both_screens(|layout| incident.draw(layout, language))
-        });
-
-        let cluster = in_all_languages(|language| chart::describe_cluster(run, series, language));
-        views.push(View { name: in_all_languages(name), is_leading, cluster, charts });
-        Ok(())
-    };
-
-    for (nth, run) in detailed.iter().enumerate() {
-        if nth < VIEWS_MAX || std::ptr::eq(*run, leading) {
-            add(run, &|language| match detailed.len() {
-                1 => language.plain("view-unchanged"),
-                _ => spaced(&variant_name(run, all)),
-            })?;
-        }
-    }
-    if let Some(fix) = &leading.fix
-        && let Some(run) = &fix.run
-    {
-        let variant = (detailed.len() > 1).then(|| spaced(&variant_name(leading, all)));
-        let fields = json!({ "variant": variant, "kind": fix.kind });
-        add(run, &|language| language.say("view-changed", fields.clone()))?;
-    }
-    Ok(views)
 }
 
 /// Saves JSON Lines if there are any, and returns the name of their file.

@@ -13,19 +13,20 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 use serde_json::json;
 
-use super::answer::answering;
+use super::answer::{Story, answering, shown_problem};
 use super::explanation::Worded;
 use super::headline::{run_name_in, title};
 use super::rates::{lost_times, rates};
 use super::share::Outcome;
 use super::table::Line;
+use crate::clients::{Introductions, introduced};
 use crate::columns::other_metrics;
 use crate::harm_line::{headline_in, page_title};
 use crate::headline::is_harmless;
 use crate::mirror::legend;
 use crate::page::{self, Neighbours, Origin};
 use crate::parts::Parts;
-use crate::phrases::{command_of, diagram_command, ruling_text, spaced};
+use crate::phrases::{command_of, ruling_text, spaced};
 use crate::player::{
     self, About, Change, Focus, PlayerExplanation, Tab, Texts, in_all_languages, texts_of,
 };
@@ -95,22 +96,30 @@ struct FoundRow<'a> {
 #[derive(Default, Serialize)]
 pub struct Pictures {
     pub views: Vec<View>,
+    /// The settings whose values the tabs have, if their names lack them.
+    pub axes: Option<String>,
     /// The comparison of all runs. It is empty if there is only one.
     pub variants: Texts,
-    /// The sequence diagram. It is empty if there is none.
+}
+
+/// One tab of a page. Its pictures are HTML by language, and empty if the run has none.
+#[derive(Default, Serialize)]
+pub struct View {
+    pub name: Texts,
+    /// The same for its tab, which has little room.
+    pub short_name: Texts,
+    /// The label of its variant. The run with the best change has none.
+    pub label: Option<String>,
+    /// It shows the run that the answer is about.
+    pub is_leading: bool,
+    pub stories: BTreeMap<&'static str, Story>,
+    pub parts: BTreeMap<&'static str, Option<Parts>>,
+    pub cluster: Texts,
+    pub charts: Texts,
     pub diagram: Texts,
     /// The run has not kept the messages for its diagram.
     pub lacks_frames: bool,
-}
-
-/// One tab of the chart of the incident.
-#[derive(Serialize)]
-pub struct View {
-    pub name: Texts,
-    /// It shows the run that the answer is about.
-    pub is_leading: bool,
-    pub cluster: Texts,
-    pub charts: Texts,
+    pub diagram_command: Option<String>,
 }
 
 /// Renders the page on `all` runs of one scenario. It has details of `runs`, and the player shows
@@ -135,27 +144,30 @@ pub fn html(
     let opens = tabs.iter().position(|tab| tab.label == told(runs).label).unwrap_or(0);
     let player = if tabs.is_empty() { None } else { Some(player::html(tabs, opens)) };
 
+    let played = Vec::from_iter(tabs.iter().map(|tab| tab.label.clone()));
+    let heading = in_all_languages(|language| {
+        introduced(&page_title(leading, all, language), leading, language)
+    });
+
     let values = context! {
         scenario => first.scenario.as_str(),
         title => title(all),
         is_bilingual => true,
-        heading => Value::from(
-            Serde(in_all_languages(|language| page_title(leading, all, language)))),
+        heading => Value::from(Serde(heading)),
         answers => Value::from(Serde(in_all_languages(|language| Answer::of(all, language)))),
-        parts => Value::from(Serde(in_all_languages(|language| Parts::of(leading, language)))),
         says => first.title.as_str(),
         assumed => Value::from(Serde(texts_of(&first.assumed))),
         file_notes => Value::from(Serde(&first.notes)),
         has_planted_defect => all.iter().any(crate::phrases::has_planted_defect),
         has_faults => !leading.faults.is_empty(),
         command => command_of(leading),
-        diagram_command => diagram_command(leading),
         pictures => Value::from(Serde(pictures)),
         source => first.saved.as_ref().map(|saved| saved.text.as_str()),
         lines => Value::from(Serde(table(runs, TOPICS_MAX))),
         legend => Value::from(Serde(in_all_languages(|language| legend(first, language)))),
         outcomes => Value::from(Serde(outcomes)),
         player,
+        played,
         stored => crate::stored::element(all, runs),
         runs => Value::from(Serde(pages)),
     };
@@ -195,13 +207,18 @@ fn page(run: &CheckedRun) -> RunPage<'_> {
         (title, metric, in_all_languages(|language| column.meaning_in(language)))
     });
 
+    let problem =
+        |text: &Text| in_all_languages(|language| shown_problem(text.get(language), run, language));
+
     RunPage {
         id: format!("{}-{}", run.label, run.seed),
         name: in_all_languages(|language| run_name_in(&label, run.seed, language)),
-        problems: run.conclusion.problems.iter().map(texts_of).collect(),
+        problems: run.conclusion.problems.iter().map(problem).collect(),
         seed: run.seed,
         recording: &run.recording,
-        verdict: in_all_languages(|language| headline_in(run, language)),
+        verdict: in_all_languages(|language| {
+            introduced(&headline_in(run, language), run, language)
+        }),
         class: class(run),
         command: if run.conclusion.verdict == Verdict::AsExpected { None } else { command_of(run) },
         topics: if run.metrics.topics.len() > TOPICS_MAX {
@@ -216,11 +233,17 @@ fn page(run: &CheckedRun) -> RunPage<'_> {
         explanations: in_all_languages(|language| {
             run.all_explanations()
                 .map(|explanation| Worded::new(explanation, language))
-                .map(|explanation| (explanation.title(), explanation.lines()))
+                .map(|explanation| (explanation.title(), block(explanation.lines(), run, language)))
                 .collect()
         }),
-        tried: in_all_languages(|language| tried(run, language)),
+        tried: in_all_languages(|language| block(tried(run, language), run, language)),
     }
+}
+
+/// The lines of one block, which introduces each client once.
+fn block(lines: Vec<String>, run: &CheckedRun, language: Language) -> Vec<String> {
+    let mut clients = Introductions::new(run, language);
+    lines.iter().map(|line| clients.apply(line)).collect()
 }
 
 fn claim_row(expectation: &ExpectationReport) -> ClaimRow<'_> {
@@ -267,7 +290,7 @@ pub(crate) fn tab_of(shown: &Shown<'_>, at: Option<Time>) -> Option<Tab> {
         Some(About {
             title: in_all_languages(|language| Worded::new(account, language).title()),
             value: account.value?,
-            offsets: account.same_fate.offsets.iter().copied().take(3).collect(),
+            offsets: account.same_fate.offsets.iter().copied().take(4).collect(),
         })
     });
 
@@ -312,12 +335,16 @@ fn fault_rows(run: &CheckedRun) -> Vec<FaultRow<'_>> {
             Text::say("fault-period", json!({ "start": seconds(at), "end": seconds(ended) }))
         }
     };
+    let words = in_all_languages(|language| {
+        block(run.faults.iter().map(|fault| fault.in_words(language)).collect(), run, language)
+    });
     run.faults
         .iter()
-        .map(|fault| FaultRow {
+        .enumerate()
+        .map(|(nth, fault)| FaultRow {
             when: texts_of(&when(fault)),
             fault,
-            words: crate::fault_texts(fault),
+            words: words.iter().map(|(code, lines)| (*code, lines[nth].clone())).collect(),
         })
         .collect()
 }

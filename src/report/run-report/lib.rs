@@ -18,6 +18,7 @@
 mod answer;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;
+mod clients;
 mod columns;
 mod diagram;
 mod explanation;
@@ -54,6 +55,8 @@ mod shown;
 pub mod stored;
 mod table;
 mod tried;
+#[cfg(not(target_family = "wasm"))]
+mod views;
 
 pub use answer::{
     Answer, AnswerJson, LineJson, ListAnswer, answer, confirming_command, fix_text, interest,

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::columns::topic_rows;
-use crate::{CheckedRun, Language, View};
+use crate::{CheckedRun, ExpectationReport, Language, View};
 
 /// The table has at most this many topics, and as many groups. The details have all topics.
 const ROWS_MAX: usize = 8;
@@ -68,6 +68,28 @@ impl Parts {
     }
 }
 
+/// An upper limit on a metric of a topic or a group.
+pub(crate) struct Limit<'a> {
+    #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only a chart needs it"))]
+    pub expectation: &'a ExpectationReport,
+    pub is_broken: bool,
+}
+
+/// The limit that the value of a view breaks, or else its first one. A limit of the whole run holds
+/// for each of its parts too.
+pub(crate) fn limit_on(run: &CheckedRun, view: View, metric: Metric) -> Option<Limit<'_>> {
+    let value = run.metrics.get_in(view, metric)?;
+    let own = run.conclusion.expectations.iter().filter(|it| {
+        it.metric == Some(metric) && !it.is_positive && [view, View::SOURCE].contains(&it.view)
+    });
+
+    let limits = own.map(|expectation| {
+        let holds = expectation.compare.holds(value, expectation.value);
+        Limit { expectation, is_broken: expectation.has_failed() && !holds }
+    });
+    limits.min_by_key(|limit| (!limit.is_broken, limit.expectation.view != view))
+}
+
 fn row(
     run: &CheckedRun,
     (kind, name): (&str, &str),
@@ -80,14 +102,10 @@ fn row(
             return Cell { value: String::new(), metric: "", has_failed: false };
         };
 
-        // A limit of the whole run holds for each of its parts too.
-        let mut limits = run.conclusion.expectations.iter().filter(|it| {
-            it.metric == Some(metric) && it.has_failed() && [view, View::SOURCE].contains(&it.view)
-        });
         Cell {
             value: if metric.is_time() { language.duration(value) } else { value.to_string() },
             metric: if is_named { metric.name() } else { "" },
-            has_failed: limits.any(|it| !it.is_positive && !it.compare.holds(value, it.value)),
+            has_failed: limit_on(run, view, metric).is_some_and(|limit| limit.is_broken),
         }
     };
 

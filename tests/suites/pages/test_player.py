@@ -56,13 +56,13 @@ def test_a_tab_shows_the_same_moment_of_another_run(page, player):
     faults = page.locator(".faults")
     expect(faults).to_contain_text("Power loss of broker")
 
-    player.tabs.nth(2).click()
+    page.locator(".views label").nth(2).click()
     expect(player.selected_tab).to_have_text("acks=all")
     expect(faults).to_contain_text("Power loss of broker")
     expect(player.cells(".lost")).to_have_count(0)
 
-    player.selected_tab.press("ArrowLeft")
-    expect(page.locator(":focus")).to_have_text("acks=1")
+    page.keyboard.press("ArrowLeft")
+    expect(player.selected_tab).to_have_text("acks=1")
 
 
 def test_a_record_tells_its_life(page, player):

@@ -2,13 +2,12 @@
 
 import json
 import re
-import subprocess
 
 import pytest
 from playwright.sync_api import expect
 
-from program import FIRST_SCENARIOS, PLANTED_SCENARIO, PROGRAM, ROOT, faultline
-from views import WIDTHS, box, visit
+from program import FIRST_SCENARIOS, PLANTED_SCENARIO, faultline
+from views import WIDTHS, visit
 
 
 def test_a_report_opens_where_a_record_was_lost(page, player, loss_report):
@@ -47,54 +46,6 @@ def test_a_report_has_one_layout_of_each_picture(page, loss_report, width):
 
     expect(page.locator("#incident svg:visible")).to_have_count(1)
     expect(page.locator(".sequence svg:visible")).to_have_count(1)
-
-
-@pytest.fixture(scope="session")
-def fixed_report(tmp_path_factory):
-    """Only the report on a single scenario has experiments."""
-    directory = tmp_path_factory.mktemp("fixed")
-    faultline("run", "leader-power-loss", "--out", ".", cwd=directory)
-    return (directory / "report.html").as_uri()
-
-
-def test_the_first_screen_has_the_verdict_why_and_the_fix(page, fixed_report):
-    visit(page, fixed_report, width=1280)
-
-    cards = page.locator(".card:visible")
-    expect(cards).to_contain_text(["acks=all", "acknowledged before replication", "--set acks=all"])
-    assert all(box(card).bottom < 500 for card in cards.all())
-
-
-def test_tabs_switch_the_chart_and_markers_number_what_happened(page, fixed_report):
-    visit(page, fixed_report, width=1280)
-    chart = page.locator("#incident svg:visible")
-
-    expect(chart).to_contain_text("50 records")
-    assert chart.locator("circle").count() == page.locator("#events li:visible").count() > 5
-
-    page.locator(".views label", has_text="with the fix").click()
-    expect(chart).to_contain_text("Power loss of broker 1")
-    expect(chart).not_to_contain_text("Lost")
-
-
-def test_a_cell_of_the_durability_report_opens_its_cause(page):
-    visit(page, (ROOT / "reports/durability/report.html").as_uri(), width=1280)
-    expect(page.locator(".matrix .chosen")).to_contain_text("min.insync.replicas=2")
-
-    page.locator(".matrix td a").first.click()
-    expect(page.locator(".cause:visible")).to_contain_text("Fire and forget")
-    expect(page.locator(".cause:visible")).to_contain_text("faultline run cells/restart-acks-0.toml")
-
-
-def test_a_failed_incident_of_a_campaign_leads_to_its_report(page, tmp_path):
-    scenario = ROOT / "tests/fixtures/weak/acks-1/weak.toml"
-    subprocess.run([PROGRAM, "fuzz", scenario, "--failures", "1", "--out", tmp_path], check=False)
-    visit(page, (tmp_path / "campaign.html").as_uri())
-
-    links = page.locator(".incidents .failed a[href]")
-    assert links.count() == page.locator(".incidents .failed").count() > 1
-    links.last.click()
-    expect(page.locator("h1")).to_contain_text("FAIL")
 
 
 def test_a_report_draws_its_failure_in_both_languages(page, player, loss_report):
@@ -144,9 +95,20 @@ def test_a_group_report_blames_the_crash_in_words_and_in_red(page, tmp_path):
     faultline("run", "commit-before-processing", "--out", ".", cwd=tmp_path)
     visit(page, (tmp_path / "report.html").as_uri())
 
-    expect(page.locator("#events .answer:visible")).to_contain_text("The crash of consumer-1")
+    events = page.locator(".events:visible")
+    expect(events).to_contain_text("The crash of consumer-1")
+    assert events.inner_text().count("consumer-1 (group billing)") == 1
     red = page.locator(".sequence svg:visible text[fill='#c22a3a']")
     assert " ".join(red.all_text_contents()) == "crashes, without closing its consumer"
+
+
+def test_the_key_to_the_chart_says_what_its_lag_counts(page, group_report):
+    visit(page, group_report)
+    expect(page.locator("#incident svg:visible")).to_contain_text("waiting records")
+
+    key = page.locator(".fold", has_text="How the chart maps to Kafka")
+    expect(key.locator("p", has_text="The lag of a group")).to_contain_text("not yet processed")
+    expect(key.locator("p", has_text="high watermark")).to_contain_text("Total consumer lag")
 
 
 def test_a_healthy_run_draws_no_failure(page, healthy_report):

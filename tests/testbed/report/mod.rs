@@ -1,6 +1,7 @@
 //! Charts, diagrams and pages.
 
 mod chinese;
+mod clients;
 mod load;
 mod map;
 mod sequence;

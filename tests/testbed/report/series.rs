@@ -8,7 +8,7 @@ use faultline_checker::RunOutcome;
 use faultline_fuzz::{Profile, generate};
 use faultline_run_report::chart::{IncidentChart, Layout};
 use faultline_run_report::series::{Machines, Series, Steps};
-use faultline_run_report::{CheckedRun, Harm, Language, Metric, View};
+use faultline_run_report::{CheckedRun, Harm, Language, Metric, View, headline};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{load, parse};
 use faultline_testkit::sample;
@@ -57,6 +57,22 @@ fn check_restarts(series: &Series, outcome: &RunOutcome, place: &str) -> u64 {
     restarts
 }
 
+/// The cluster, each topic and each group has the wait that its metric counts.
+fn check_each_part_has_its_wait(run: &CheckedRun, series: &Series, place: &str) {
+    let has_wait =
+        |view, metric| series.waits.iter().any(|it| (it.view, it.metric) == (view, metric));
+
+    for view in run.metrics.topics.keys().map(|it| View::topic(it)).chain([View::SOURCE]) {
+        let has_outage = run.metrics.shown_in(view, Metric::WriteOutage) > 0;
+        assert_eq!(has_wait(view, Metric::WriteOutage), has_outage, "{place}: {view:?}");
+    }
+    for view in run.metrics.groups.iter().copied().map(View::Group) {
+        if run.metrics.shown_in(view, Metric::ProcessingDelay) > 0 {
+            assert!(has_wait(view, Metric::ProcessingDelay), "{place}: {view:?}");
+        }
+    }
+}
+
 #[test]
 fn the_series_of_drawn_runs_add_up_to_their_metrics() {
     let mut seen = BTreeMap::<&str, u64>::new();
@@ -84,13 +100,12 @@ fn the_series_of_drawn_runs_add_up_to_their_metrics() {
             assert!(value.abs_diff(shown) <= 1 || is_cut, "{place}: {value} {wait:?}");
             *seen.entry("waits").or_default() += 1;
         }
-        let has_outage = series.waits.iter().any(|wait| wait.metric == Metric::WriteOutage);
-        assert_eq!(has_outage, metric(Metric::WriteOutage) > 0, "{place}");
+        check_each_part_has_its_wait(&run, series, &place);
 
         // A record whose time is not known has no mark, and the chart says so.
-        for harm in [Harm::Lost, Harm::Duplicated, Harm::Reprocessed] {
-            let marks = series.harmed.iter().filter(|(kind, _)| *kind == harm);
-            let marked: u64 = marks.flat_map(|(_, counts)| counts).map(|(_, count)| count).sum();
+        for harm in [Harm::Lost, Harm::Skipped, Harm::Duplicated, Harm::Reprocessed] {
+            let marks = series.harmed.iter().filter(|records| records.harm == harm);
+            let marked: u64 = marks.flat_map(|it| &it.counts).map(|(_, count)| count).sum();
             let all = run.metrics.total(harm).amount;
             assert!(marked <= all, "{place}: {marked} of {all} {harm:?}");
             *seen.entry("harmed").or_default() += all;
@@ -128,7 +143,7 @@ fn a_broker_that_halts_is_down() {
 }
 
 #[test]
-fn the_chart_shows_the_topic_whose_expectation_has_failed() {
+fn only_the_topic_whose_expectation_has_failed_is_red() {
     for (harmed, spared) in [("a", "b"), ("b", "a")] {
         let text = format!(
             "# One topic waits.
@@ -150,10 +165,77 @@ fn the_chart_shows_the_topic_whose_expectation_has_failed() {
         let scenario = parse("a", "", &text).unwrap();
         let run = &CheckedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
 
-        let series = run.series.as_ref().unwrap();
-        let incident =
-            IncidentChart { run, series, asked: Some(Metric::WriteOutage), markers: &[] };
-        let svg = incident.draw(Layout::Wide, Language::English).svg();
-        assert!(svg.contains(&format!("write-outage, {harmed}-0")), "{svg}");
+        let texts = texts_of_chart(run);
+        assert!(caption(&texts, "Write outage", &format!("topic {harmed}")).is_red, "{texts:?}");
+        assert!(!caption(&texts, "Write outage", &format!("topic {spared}")).is_red, "{texts:?}");
     }
+}
+
+#[derive(Debug)]
+struct ChartText {
+    text: String,
+    is_red: bool,
+}
+
+/// The texts of a run's chart, from the top down.
+fn texts_of_chart(run: &CheckedRun) -> Vec<ChartText> {
+    let series = run.series.as_ref().unwrap();
+    let incident = IncidentChart { run, series, asked: None, markers: &[] };
+    let svg = incident.draw(Layout::Wide, Language::English).svg();
+
+    let text_of = |element: &str| {
+        let (attributes, rest) = element.split_once('>').unwrap();
+        let (text, _) = rest.split_once("</text>").unwrap();
+        ChartText { text: text.trim().replace("&lt;", "<"), is_red: attributes.contains("#C22A3A") }
+    };
+    svg.split("<text ").skip(1).map(text_of).collect()
+}
+
+/// The first caption in the row with this name and this detail.
+#[track_caller]
+fn caption<'a>(texts: &'a [ChartText], name: &str, detail: &str) -> &'a ChartText {
+    let row = texts.windows(3).find(|row| row[0].text == name && row[1].text == detail);
+    &row.unwrap_or_else(|| panic!("no {name} of {detail}: {texts:?}"))[2]
+}
+
+fn shipped(path: &str) -> CheckedRun {
+    let scenario =
+        load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios").join(path)).unwrap();
+    CheckedRun::of(&scenario, 0, &run_one(&scenario, 0, scenario.seed, RunOptions::default()))
+}
+
+#[test]
+fn each_topic_and_each_group_has_its_row_with_times() {
+    let run = shipped("production/pipeline-in-three-zones.toml");
+    let texts = texts_of_chart(&run);
+
+    let outage = |topic| &caption(&texts, "Write outage", topic).text;
+    assert!(outage("topic payments").ends_with("(10.6 s to 40.7 s), expected < 45 s"), "{texts:?}");
+    assert!(outage("topic ledger").contains("(41.2 s to 71.3 s)"), "{texts:?}");
+
+    for group in ["booking", "fraud", "settlement"] {
+        let delay = run.metrics.shown_in(View::group(group), Metric::ProcessingDelay);
+        let shown = &caption(&texts, "Processing delay", &format!("group {group}")).text;
+        assert!(shown.starts_with(&(Language::English.duration(delay) + " (")), "{shown}");
+    }
+}
+
+#[test]
+fn the_chart_has_the_crash_of_a_member_and_the_records_that_it_skips() {
+    let run = shipped("groups/commit-before-processing.toml");
+    let texts = texts_of_chart(&run);
+
+    let end = caption(&texts, "Members that ended", "group billing");
+    assert_eq!(end.text, "consumer-1 crashed at 12 s, back at 13 s");
+
+    // They are skipped when the member, whose session has expired, resumes beyond them.
+    let row = texts.windows(2).find(|row| row[0].text == "Skipped").expect("it has a row");
+    assert_eq!(row[1].text, "40 records (17.9 s)");
+}
+
+#[test]
+fn a_headline_rounds_its_time() {
+    let run = shipped("production/pipeline-in-three-zones.toml");
+    assert!((68_850..68_950).contains(&run.metric("processing-delay")));
+    assert!(headline(&run).contains("up to 68.9 s behind"), "{}", headline(&run));
 }

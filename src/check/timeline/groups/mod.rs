@@ -138,6 +138,9 @@ pub struct Reading {
     /// and the time before the group's start.
     #[serde(skip)]
     pub most_delayed: Option<Wait>,
+    /// The periods that the delays beyond [`OUTAGE_BEYOND`] cover. They may overlap.
+    #[serde(skip)]
+    pub long_delays: Vec<Range<Time>>,
     pub overtaken: u64,
     #[serde(skip)]
     pub stall: Stall,
@@ -185,6 +188,14 @@ impl Reading {
         if delay_ms > self.processing_delay_ms {
             self.processing_delay_ms = delay_ms;
             self.most_delayed = if is_processed { Some(delay) } else { None };
+        }
+
+        if delay.lasted > OUTAGE_BEYOND {
+            let until = delay.since + delay.lasted;
+            match self.long_delays.last_mut() {
+                Some(last) if last.contains(&delay.since) => last.end = last.end.max(until),
+                _ => self.long_delays.push(delay.since..until),
+            }
         }
     }
 }
@@ -335,6 +346,12 @@ impl Timeline {
         let group = self.groups.groups.iter().find(|it| it.name == group);
         let progress = group.and_then(|group| group.partitions.get(&record.partition));
         progress.is_some_and(|progress| progress.position.has_begun_after(record))
+    }
+
+    /// The moment at which a group first moved its position past a record, if it did.
+    pub fn passed_at(&self, group: Name, record: &Record) -> Option<Moment> {
+        let group = self.groups.groups.iter().find(|it| it.name == group)?;
+        group.partitions.get(&record.partition)?.position.passed(record)
     }
 
     /// The records that share groups have given up after their last deliveries, in no order.

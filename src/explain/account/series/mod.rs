@@ -4,23 +4,24 @@
 //! in the only cluster or in a mirror's source.
 
 mod servers;
+mod waits;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use faultline_checker::check::Percentiles;
 use faultline_protocol::Offset;
 use faultline_scenario::Side;
-use faultline_timeline::Metric;
 use faultline_timeline::leaders::Leadership;
+use faultline_trace::{MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 pub use self::servers::{Lane, Machines, Replicas, State};
-use crate::witness::{WAITS, period_of};
-use crate::{Account, Client, Extent, Harm, Period, View};
+pub use self::waits::Wait;
+use crate::{Account, Harm};
 
 /// The most intervals in which records are counted.
 const INTERVALS_MAX: u32 = 200;
@@ -55,8 +56,10 @@ pub struct Series {
     pub committed_lag: Steps<u64>,
     pub servers: Vec<Lane>,
     pub waits: Vec<Wait>,
-    /// The lost, duplicated and reprocessed records, as their number at each time.
-    pub harmed: Vec<(Harm, Steps<u64>)>,
+    /// In the order of time.
+    pub member_ends: Vec<MemberEnd>,
+    /// The lost, skipped, duplicated and reprocessed records, as far as the run has any.
+    pub harmed: Vec<HarmedRecords>,
 }
 
 /// Counts of partitions, in the controller's view.
@@ -71,14 +74,25 @@ pub struct Partitions {
     pub offline: Steps<u64>,
 }
 
-/// The periods whose lengths add up to a metric.
+/// The records that met one kind of harm.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Wait {
-    pub metric: Metric,
-    pub view: View,
-    /// The partition, or else the client or the group.
-    pub subject: Option<Name>,
-    pub periods: Vec<Range<Duration>>,
+pub struct HarmedRecords {
+    pub harm: Harm,
+    /// Their number at each time. A record is left out if its time is not known.
+    pub counts: Steps<u64>,
+    /// From the first of those times to the last. `None` if no time is known.
+    pub period: Option<Range<Duration>>,
+}
+
+/// The end of a member's application.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct MemberEnd {
+    pub group: Name,
+    pub member: Name,
+    pub at: Duration,
+    /// `None` if it never started again.
+    pub back_at: Option<Duration>,
+    pub has_closed: bool,
 }
 
 impl Partitions {
@@ -91,10 +105,11 @@ impl Partitions {
 impl Series {
     pub fn of(account: &Account<'_>) -> Series {
         let timeline = &account.outcome.timeline;
-        let harms = [Harm::Lost, Harm::Duplicated, Harm::Reprocessed];
+        let harms = [Harm::Lost, Harm::Skipped, Harm::Duplicated, Harm::Reprocessed];
         let harmed = harms.map(|harm| (harm, account.times_of(harm)));
         let partitions = account.partitions();
         let waits = account.waits();
+        let member_ends = account.member_ends();
         let servers = servers::lanes(account);
 
         let sends = timeline.records().filter_map(|record| record.sent);
@@ -110,7 +125,8 @@ impl Series {
         times.extend(timeline.work_ended_at().map(|at| account.since_start(at)));
         times.extend(account.outcome.faults.iter().map(|fault| fault.at.since(Time::ZERO)));
         times.extend(harmed.iter().filter_map(|(_, times)| times.last()));
-        times.extend(waits.iter().flat_map(|wait| &wait.periods).map(|period| period.end));
+        times.extend(waits.iter().flat_map(|wait| &wait.all).map(|period| period.end));
+        times.extend(member_ends.iter().map(|end| end.back_at.unwrap_or(end.at)));
         times.extend(servers.iter().filter_map(|lane| Some(lane.states.last()?.0)));
         let end = times.into_iter().fold(Duration::from_millis(100), Duration::max);
 
@@ -129,7 +145,8 @@ impl Series {
         let column = end / COLUMNS;
         let lags = timeline.total_committed_lag().iter();
         let lags = Vec::from_iter(lags.map(|(at, lag)| (account.since_start(*at), *lag)));
-        let harmed = harmed.into_iter().filter(|(_, times)| !times.is_empty());
+        let harmed =
+            harmed.iter().filter_map(|(harm, times)| account.harmed_records(*harm, times, column));
         Series {
             end,
             interval,
@@ -140,7 +157,8 @@ impl Series {
             committed_lag: peaks(&lags, column),
             servers,
             waits,
-            harmed: harmed.map(|(harm, times)| (harm, counts(&times, column))).collect(),
+            member_ends,
+            harmed: harmed.collect(),
         }
     }
 }
@@ -189,48 +207,52 @@ impl Account<'_> {
         })
     }
 
-    /// Each wait of the cluster, and of each topic and group for which the scenario expects it.
-    fn waits(&self) -> Vec<Wait> {
-        let mut waits = Vec::new();
-        for metric in WAITS {
-            let expected = self.variant.expect.iter().filter(|it| it.metric == metric.name());
-            let mut views = BTreeSet::from([View::SOURCE]);
-            for expectation in expected {
-                views.extend(expectation.topic.as_deref().map(View::topic));
-                views.extend(expectation.group.as_deref().map(View::group));
+    fn member_ends(&self) -> Vec<MemberEnd> {
+        let mut groups = FxHashMap::default();
+        for workload in &self.variant.workloads {
+            if let Some(membership) = workload.membership() {
+                groups.insert(Name::of(&workload.name), Name::of(&membership.group));
             }
-            waits.extend(views.into_iter().filter_map(|view| self.wait(view, metric)));
         }
-        waits
+
+        let mut ends = Vec::<MemberEnd>::new();
+        for event in self.outcome.trace.iter() {
+            let member = event.machine;
+            let at = self.since_start(event.at);
+            match event.what {
+                TraceKind::Member(MemberEvent::Ended { closed, .. })
+                    if let Some(&group) = groups.get(&member) =>
+                {
+                    ends.push(MemberEnd { group, member, at, back_at: None, has_closed: closed });
+                }
+                TraceKind::Process { .. }
+                    if let Some(end) = ends.iter_mut().rfind(|end| end.member == member) =>
+                {
+                    end.back_at.get_or_insert(at);
+                }
+                _ => {}
+            }
+        }
+        ends
     }
 
-    fn wait(&self, view: View, metric: Metric) -> Option<Wait> {
-        let entry = self.wait_of(view, metric)?;
+    /// Returns `None` if no record of the source has met this harm.
+    fn harmed_records(
+        &self,
+        harm: Harm,
+        times: &[Duration],
+        column: Duration,
+    ) -> Option<HarmedRecords> {
+        self.counted(harm).iter().find(|entry| entry.scope.cluster == Side::Source)?;
 
-        let periods = match entry.extent {
-            Extent::Waits(waits) => waits.into_iter().map(|(period, _)| period).collect(),
-            // The delay of a record that was never processed begins before it waits for its group.
-            Extent::Backlog { first, .. } => {
-                let delay = self.readings_in(view).map(|it| it.processing_delay_ms).max()?;
-                vec![Period::before(period_of(first).until, Duration::from_millis(delay))]
-            }
-            Extent::Records(_) | Extent::Cases(_) => return None,
-        };
-        let client = entry.scope.client.map(|client| match client {
-            Client::Group(name) | Client::Machine(name) | Client::Program(name) => name,
-        });
-        let range = |Period { from, until }| self.since_start(from)..self.since_start(until);
-        Some(Wait {
-            metric,
-            view,
-            subject: entry.scope.partition().or(client),
-            periods: periods.into_iter().map(range).collect(),
-        })
+        let period = times.first().zip(times.last()).map(|(first, last)| *first..*last);
+        Some(HarmedRecords { harm, counts: counts(times, column), period })
     }
 
     /// When each record of a harm met it, in ascending order. A record is lost when its last copy
-    /// disappears, or when it is sent with acks=0. A duplicate counts when its send ends. A record
-    /// is left out if that time is not known.
+    /// disappears, or when it is sent with acks=0. It is skipped when its group's position moves
+    /// past it. A duplicate counts when its send ends. A record is left out if that time is not
+    /// known.
     fn times_of(&self, harm: Harm) -> Vec<Duration> {
         let timeline = &self.outcome.timeline;
         let mut holdings = FxHashMap::default();
@@ -244,6 +266,10 @@ impl Account<'_> {
                     (Harm::Reprocessed, _) => {
                         let mut deliveries = timeline.deliveries_of(&record);
                         deliveries.find(|it| it.group == entry.scope.group()).map(|it| it.at.at)
+                    }
+                    (Harm::Skipped, _) => {
+                        let group = entry.scope.group();
+                        group.and_then(|it| timeline.passed_at(it, &record)).map(|it| it.at)
                     }
                     (Harm::Lost, Some((acked, offset))) => holdings
                         .entry(partition)

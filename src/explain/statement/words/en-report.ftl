@@ -15,6 +15,10 @@ in-seconds = {$amount} s
 in-milliseconds = {$amount} ms
 untitled-explanation = {$name}
 all-clients = all clients
+affiliation = {$kind ->
+    [group] group
+   *[topic] topic
+    } {$name}
 run-name = {$variant ->
     [null] {""}
    *[other] {$variant},{" "}
@@ -171,7 +175,7 @@ comparison =
     .metric = Expectation
     .before = Before
     .after = After
-    .markdown = The same in Markdown, for a change request
+    .markdown = In Markdown for a change request, with the price and what still fails
 comparison-seed = Both runs have seed {$seed}.
 
 ## Tables
@@ -326,6 +330,8 @@ chart =
 
 ## The chart of an incident
 
+why-not = Not with {$variant}: {$name}
+why-not-text = This failure mode occurs with {$leading}, but not in this run.
 view-unchanged = As it is
 view-changed = {$variant ->
     [null] With
@@ -351,14 +357,23 @@ incident-cluster = {$has_mirror ->
    *[other] {GROUPED($partitions)} partitions,{" "}
     }{counted-records}
 incident-first-faults = the first {$shown} of {$all}
-incident-value = {$value}{$limit ->
+incident-value = {$value} ({$times}){$limit ->
     [null] {""}
    *[other] , expected {$limit}
     }
 incident-records = {counted-records}{$all ->
     [null] {""}
    *[other] {" "}of {$all}
+    } ({$times})
+incident-records-without-time = {counted-records}, at no known time
+incident-member-end = {$member} {$has_closed ->
+    [true] closed
+   *[false] crashed
+    } at {$time}{$back ->
+    [null] {""}
+   *[other] , back at {$back}
     }
+incident-more = and {$amount} more
 incident-peak = ▲ up to {$value}
 incident-zone = zone {$name}
 incident-servers = {$amount} {$amount ->
@@ -376,11 +391,13 @@ incident-replicas = {$amount ->
 incident-panel =
     .faults = Faults
     .write-outage = Write outage
-    .stall = Longest stall of a group
+    .stall = Longest stall
     .read-delay = Longest wait of a reader
     .commit-outage = Longest time without a commit
-    .processing-delay = Longest processing delay
+    .processing-delay = Processing delay
+    .member-ends = Members that ended
     .lost = Lost
+    .skipped = Skipped
     .duplicated = Written twice
     .reprocessed = Processed twice
     .servers = Servers

@@ -14,6 +14,10 @@ in-seconds = {$amount} 秒
 in-milliseconds = {$amount} 毫秒
 untitled-explanation = 关于“{$name}”
 all-clients = 所有客户端
+affiliation = {$kind ->
+    [group] 消费组
+   *[topic] Topic
+    } {$name}
 run-name = {$variant ->
     [null] {""}
    *[other] {$variant}，
@@ -162,7 +166,7 @@ comparison =
     .metric = 预期
     .before = 改动前
     .after = 改动后
-    .markdown = 同样内容的 `Markdown`，可用于变更申请
+    .markdown = 用于变更申请的 `Markdown`，含代价和仍未解决的问题
 comparison-seed = 两次运行的种子都是 {$seed}。
 
 ## Tables
@@ -310,6 +314,8 @@ chart =
 
 ## The chart of an incident
 
+why-not = {$variant} 时没有发生：{$name}
+why-not-text = 这种故障模式出现在 {$leading} 时，本次运行中没有出现。
 view-unchanged = 现状
 view-changed = {$variant ->
     [null] {""}
@@ -330,14 +336,23 @@ incident-cluster = {$has_mirror ->
    *[other] {GROUPED($partitions)} 个分区，
     }{counted-records}
 incident-first-faults = 共 {$all} 个，只列出前 {$shown} 个
-incident-value = {$value}{$limit ->
+incident-value = {$value}（{$times}）{$limit ->
     [null] {""}
    *[other] ，预期 {$limit}
     }
-incident-records = {counted-records}{$all ->
+incident-records = {counted-records}（{$times}）{$all ->
     [null] {""}
    *[other] ，共 {$all} 条
     }
+incident-records-without-time = {counted-records}，时刻未知
+incident-member-end = {$member} 在 {$time}{$has_closed ->
+    [true] 正常退出
+   *[false] 崩溃
+    }{$back ->
+    [null] {""}
+   *[other] ，{$back}重启
+    }
+incident-more = 另有 {$amount} 个
 incident-peak = ▲ 最高 {$value}
 incident-zone = 可用区 {$name}
 incident-servers = {$amount} 台服务器
@@ -352,11 +367,13 @@ incident-replicas = {$amount ->
 incident-panel =
     .faults = 故障
     .write-outage = 写入中断
-    .stall = 消费组最长的停滞
+    .stall = 最长的停滞
     .read-delay = 读取方最长的等待
     .commit-outage = 无法提交的最长时间
-    .processing-delay = 最长的处理延迟
+    .processing-delay = 处理延迟
+    .member-ends = 退出的成员
     .lost = 丢失
+    .skipped = 跳过
     .duplicated = 重复写入
     .reprocessed = 重复处理
     .servers = 服务器

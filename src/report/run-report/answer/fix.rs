@@ -117,7 +117,8 @@ impl FixText {
 
         let steps = Steps::of(fix.map_or(&[], |it| &it.steps), language);
         let comparison = fix.map(|fix| {
-            Comparison::of(&steps, fix.run.as_deref().map(|after| [run, after]), language)
+            let runs = fix.run.as_deref().map(|after| [run, after]);
+            Comparison::of(&steps, runs, &limits_and_price(fix, language), language)
         });
 
         let rows = shown.map(|tried| TriedRow {
@@ -159,15 +160,22 @@ pub struct ListAnswer {
 }
 
 impl ListAnswer {
-    /// It `is_trade` if it lets an incident fail that did not before.
-    pub fn of(list: &SettingsList, is_trade: bool, language: Language) -> ListAnswer {
+    /// It `is_trade` if it lets an incident fail that did not before. `result` says what still fails.
+    pub fn of(
+        list: &SettingsList,
+        is_trade: bool,
+        result: String,
+        language: Language,
+    ) -> ListAnswer {
         let steps = Steps::of(&list.steps, language);
+        let notes = price(list.needs_short_faults, &[], &list.calm, &list.caveats, language);
+        let remarks = [&[result], &notes[..]].concat();
         ListAnswer {
             label: language.plain(if is_trade { "trade" } else { "fix" }),
             options: options_of(list.set.as_deref(), list.variant.as_deref()),
-            comparison: Comparison::of(&steps, None, language),
+            comparison: Comparison::of(&steps, None, &remarks, language),
             steps,
-            notes: price(list.needs_short_faults, &[], &list.calm, &list.caveats, language),
+            notes,
         }
     }
 

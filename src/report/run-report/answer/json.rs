@@ -5,7 +5,8 @@ use faultline_statement::Fact;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{fix_text, text_of};
+use super::fix_text;
+use super::story::text_of;
 use crate::explanation::Worded;
 use crate::harm_line::first_line;
 use crate::{CheckedRun, Language, Metric};

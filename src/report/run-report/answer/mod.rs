@@ -2,8 +2,8 @@
 //! print. It has five parts:
 //!
 //! 1. The verdict, in `verdict`.
-//! 2. Why, if a failure mode fits the witness of the metric in question.
-//! 3. What happened to that witness, and the faults that its harm needs.
+//! 2. Why, if a failure mode fits the witness of the metric in question, in `story`.
+//! 3. What happened to that witness, and the faults that its harm needs, also there.
 //! 4. The fix, in `fix`.
 //! 5. The other harms, and a command to continue with.
 //!
@@ -12,14 +12,13 @@
 mod fix;
 mod json;
 mod steps;
+mod story;
 mod terminal;
 mod verdict;
 
 use std::cmp::Reverse;
 
-use faultline_explanation::{Explanation, Line, WaitShare};
-use faultline_statement::{Fact, Need};
-use faultline_verdict::Client;
+use faultline_explanation::Explanation;
 use indexmap::IndexMap;
 use itertools::Itertools as _;
 use serde::Serialize;
@@ -31,11 +30,13 @@ pub(crate) use self::fix::row_sentence;
 pub(crate) use self::fix::{CONFIRMATION, EDITED_FILE, confirming_files};
 pub use self::fix::{ListAnswer, confirming_command, fix_text};
 pub use self::json::{AnswerJson, LineJson, answer};
-#[cfg(not(target_family = "wasm"))]
-pub(crate) use self::verdict::name_of;
+pub(crate) use self::story::Story;
+use self::story::is_explained;
 pub(crate) use self::verdict::{Results, found, limit_of};
-use crate::explanation::{Worded, left_out};
-use crate::harm_line::mode_text;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use self::verdict::{name_of, time_beside};
+use crate::clients::introduced;
+use crate::explanation::left_out;
 use crate::headline::{attention, has_lag_of_markers, is_harmless, variant_name};
 use crate::mirror::amounts_across;
 use crate::phrases::{command_of, run_arguments, spaced};
@@ -44,12 +45,6 @@ use crate::{CheckedRun, ExpectationReport, FixKind, Harm, Language, Metric, Mode
 
 /// The most problems that an answer lists. The report has all.
 const PROBLEMS_MAX: usize = 5;
-
-/// A line counts its equal events if they span at least this many milliseconds.
-const REPEATS_MS_MIN: u64 = 1_000;
-
-/// The mark of the event that does the harm.
-const HARM: &str = "✗";
 
 /// The answer on all runs of one scenario, in one language.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -64,12 +59,8 @@ pub struct Answer {
     problems: Vec<String>,
     /// Signs that the scenario does not test what its author intended.
     notes: Vec<String>,
-    why: Option<Why>,
-    /// Those of the failed expectations after the first.
-    further_whys: Vec<Why>,
-    timeline: Option<Timeline>,
-    /// The faults that the harm needs, if experiments have found them.
-    needs: Option<String>,
+    #[serde(flatten)]
+    story: Story,
     fix: Option<FixText>,
     /// The closing lines, each after its label.
     others: Vec<(String, String)>,
@@ -87,33 +78,6 @@ pub(crate) enum Tone {
     Harm,
     Bad,
     Broken,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct Why {
-    title: String,
-    text: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct Timeline {
-    title: String,
-    events: Vec<Event>,
-    /// Says how many events had no room.
-    rest: Option<String>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct Event {
-    #[serde(skip)]
-    #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only a chart needs it"))]
-    at_ms: u64,
-    time: String,
-    /// `!` for a fault, `✗` for the harm, and otherwise empty.
-    mark: &'static str,
-    text: String,
-    /// `name=value`
-    setting: Option<String>,
 }
 
 impl Answer {
@@ -138,9 +102,7 @@ impl Answer {
 
         let (status, tone) = status(all, run);
         let (results, shown) = Results::of(all, &run.label, language);
-        let about = qualifiers(run, all, &results, language);
-        let why = why(run, &about, language).or_else(|| why_on_model(run, &about, language));
-        let timeline = timeline(run, if why.is_some() { &[] } else { &about }, language);
+        let story = Story::of(run, all, &results, language);
 
         let mut others = Vec::new();
         others.extend(agreement(all, language).map(|text| ("model", text)));
@@ -149,6 +111,8 @@ impl Answer {
         others.extend(general_advice(run, language).map(|text| ("advice", text)));
         others.extend(other_harms(variant, run, &shown, language).map(|text| ("also", text)));
         others.extend(further_seeds(all, language).map(|text| ("further-seeds", text)));
+        let others = others.into_iter();
+        let others = others.map(|(label, text)| (label, introduced(&text, run, language)));
         let labelled = |(label, text): (&str, String)| (language.plain(label), text);
 
         Answer {
@@ -158,21 +122,11 @@ impl Answer {
             results,
             problems: problems(run, all, language),
             notes: notes(run, all, language),
-            why,
-            further_whys: further_whys(run, language),
-            timeline,
-            needs: needs(run, language),
+            story,
             fix: if shows_fix { FixText::of(run, language) } else { None },
-            others: others.into_iter().map(labelled).collect(),
+            others: others.map(labelled).collect(),
             next: next_command(run, variant.len() == 1).map(|command| labelled(("next", command))),
         }
-    }
-
-    /// The time of each line of "What happened" in milliseconds, and whether it is the harm.
-    #[cfg(not(target_family = "wasm"))]
-    pub(crate) fn moments(&self) -> impl Iterator<Item = (u64, bool)> {
-        let events = self.timeline.iter().flat_map(|timeline| &timeline.events);
-        events.map(|event| (event.at_ms, event.mark == HARM))
     }
 
     /// The verdict in one line: `FAIL: processing-delay is 31.4 s, expected < 15 s`.
@@ -279,39 +233,6 @@ pub(crate) fn names_among(run: &CheckedRun, all: &[CheckedRun], language: Langua
     parts
 }
 
-/// Says which metric of which run is explained, as far as the verdict leaves that open.
-fn qualifiers(
-    run: &CheckedRun,
-    all: &[CheckedRun],
-    results: &Results,
-    language: Language,
-) -> Vec<String> {
-    let mut parts = Vec::new();
-    if let Some(first) = run.first_occurrence() {
-        let asked = run.question.filter(|question| question.harm == Some(first.harm));
-        let name = asked.map_or(verdict::name_of(first.harm), |question| question.metric);
-        let failed = run.conclusion.expectations.iter().find(|it| it.has_failed());
-        let place = asked.and(failed).map(|it| it.place(language)).unwrap_or_default();
-
-        let mut harmful = results.rows().into_iter().filter(|row| row.tone > Tone::Good).peekable();
-        let is_only_one =
-            harmful.peek().is_some() && harmful.all(|row| row.name == format!("{name}{place}"));
-        if !is_only_one {
-            parts.push(language.say("metric-name", json!({ "name": name })) + &place);
-        }
-    }
-    parts.extend(names_among(run, all, language));
-    parts
-}
-
-fn qualified(title: String, qualifiers: &[String], language: Language) -> String {
-    if qualifiers.is_empty() {
-        return title;
-    }
-    let text = qualifiers.join(&language.plain("comma"));
-    language.say("with-qualifiers", json!({ "title": title, "text": text }))
-}
-
 /// The problems of the answering run come first.
 fn problems(answering: &CheckedRun, all: &[CheckedRun], language: Language) -> Vec<String> {
     let mut runs_by_problem: IndexMap<&str, Vec<&CheckedRun>> = IndexMap::new();
@@ -323,12 +244,13 @@ fn problems(answering: &CheckedRun, all: &[CheckedRun], language: Language) -> V
 
     let mut problems = Vec::new();
     for (problem, runs) in runs_by_problem.iter().take(PROBLEMS_MAX) {
+        let problem = shown_problem(problem, runs[0], language);
         if runs.len() == all.len() {
-            problems.push((*problem).to_owned());
+            problems.push(problem);
         } else {
             let name = names_among(runs[0], all, language).join(&language.plain("comma"));
             let fields = json!({ "name": name, "more": runs.len() - 1 });
-            problems.push(language.say("problem-of-runs", fields) + problem);
+            problems.push(language.say("problem-of-runs", fields) + &problem);
         }
     }
 
@@ -336,6 +258,12 @@ fn problems(answering: &CheckedRun, all: &[CheckedRun], language: Language) -> V
         problems.push(language.say("more-problems", json!({ "amount": amount })));
     }
     problems
+}
+
+/// The lines after the first are those of a program, and stay as they are.
+pub(crate) fn shown_problem(problem: &str, run: &CheckedRun, language: Language) -> String {
+    let (first, output) = problem.split_at(problem.find('\n').unwrap_or(problem.len()));
+    introduced(first, run, language) + output
 }
 
 fn notes(run: &CheckedRun, all: &[CheckedRun], language: Language) -> Vec<String> {
@@ -364,71 +292,7 @@ fn notes(run: &CheckedRun, all: &[CheckedRun], language: Language) -> Vec<String
         notes.push(language.say("assumed-note", json!({ "text": run.assumed.get(language) })));
     }
     notes.extend(left_out(run.all_explanations(), language));
-    notes
-}
-
-/// Whether the first harm of a run is worth an explanation. A wait that nobody has asked about is
-/// not.
-fn is_explained(run: &CheckedRun) -> bool {
-    let is_to_records = run.first_occurrence().is_some_and(|first| !first.harm.is_time());
-    run.conclusion.verdict != Verdict::Panicked && (run.has_harm_in_question() || is_to_records)
-}
-
-fn why(run: &CheckedRun, qualifiers: &[String], language: Language) -> Option<Why> {
-    if !is_explained(run) {
-        return None;
-    }
-
-    let title = qualified(language.plain("why"), qualifiers, language);
-
-    // The explanation of a user's program follows the answer, in place of a timeline.
-    let explanation = run.first_explanation()?;
-    let lines =
-        if run.program_explanation().is_some() { &[] } else { &explanation.timeline.lines[..] };
-    mechanism(run, title, lines, language)
-}
-
-fn further_whys(run: &CheckedRun, language: Language) -> Vec<Why> {
-    let mut whys = Vec::new();
-    for (index, explanation) in &run.further_explanations {
-        let Some(mode) = explanation.mode else { continue };
-        let expectation = &run.conclusion.expectations[*index];
-        let name = language.say("metric-name", json!({ "name": expectation.name }));
-        let title =
-            qualified(language.plain("why"), &[name + &expectation.place(language)], language);
-
-        let mut sentences = Vec::from_iter(Worded::new(explanation, language).mechanism());
-        sentences.extend(explained_part(explanation, language));
-        whys.push(Why {
-            title: title + &language.plain("colon") + &mode_text(mode.name(), mode, language),
-            text: language.paragraph(sentences),
-        });
-    }
-    whys
-}
-
-/// Says how much of a wait its mode explains, if that is less than 80 %.
-fn explained_part(explanation: &Explanation, language: Language) -> Option<String> {
-    let WaitShare { part_ms, whole_ms } = explanation.share?;
-    if part_ms * 10 >= whole_ms * 8 {
-        return None;
-    }
-    Some(language.say("explains-part", json!({ "amount": part_ms, "whole": whole_ms })))
-}
-
-/// Explanations need events that Kafka does not show. The model's explanation stands in if the two
-/// sides agree, and their answers are about the same harm.
-fn why_on_model(run: &CheckedRun, qualifiers: &[String], language: Language) -> Option<Why> {
-    let twin = run.recording.model.as_ref()?.twin.as_deref()?;
-    let harm_of = |run: &CheckedRun| run.harms.first().map(|total| total.kind);
-    if !is_explained(run) || !is_explained(twin) || harm_of(run) != harm_of(twin) {
-        return None;
-    }
-
-    let title = qualified(language.plain("why-on-model"), qualifiers, language);
-    let why = mechanism(twin, title, &[], language)?;
-    let text = language.paragraph([why.text, language.plain("numbers-of-model")]);
-    Some(Why { text, ..why })
+    notes.iter().map(|note| introduced(note, run, language)).collect()
 }
 
 /// Says whether the model agrees with the runs on Kafka, and where their decisions first diverge.
@@ -445,98 +309,6 @@ fn agreement(all: &[CheckedRun], language: Language) -> Option<String> {
         sentences.extend(divergence.map(|first| first.text(language)));
     }
     Some(language.paragraph(sentences))
-}
-
-/// The failure mode of a run's first explanation. It leaves out what these `lines` of a timeline
-/// say.
-fn mechanism(run: &CheckedRun, title: String, lines: &[Line], language: Language) -> Option<Why> {
-    let explanation = run.first_explanation()?;
-    let mode = explanation.mode?;
-    let name = match run.first_occurrence() {
-        Some(first) if first.mode.is_some() => mode_text(&first.name, mode, language),
-        _ => mode_text(mode.name(), mode, language),
-    };
-
-    let mut sentences = Vec::from_iter(Worded::new(explanation, language).mechanism_beside(lines));
-    sentences.extend(explained_part(explanation, language));
-
-    let title = title + &language.plain("colon") + &name;
-    Some(Why { title, text: language.paragraph(sentences) })
-}
-
-fn timeline(run: &CheckedRun, qualifiers: &[String], language: Language) -> Option<Timeline> {
-    if run.program_explanation().is_some() || run.conclusion.verdict == Verdict::Panicked {
-        return None;
-    }
-
-    // Without a fault or a harm, the routine of a run is of no interest.
-    let happened = run.what_happened();
-    let explanation = run.first_explanation();
-    let is_uneventful =
-        explanation.is_none() && run.faults.is_empty() && !run.has_harm_in_question();
-    if happened.lines.is_empty() || is_uneventful {
-        return None;
-    }
-
-    let partition =
-        explanation.map(|explanation| &explanation.partition).filter(|name| !name.is_empty());
-    let record = partition.and(explanation).and_then(|explanation| explanation.value);
-    let name = match explanation.and_then(|explanation| explanation.client) {
-        Some(Client::Machine(client)) if partition.is_none() => Some(client.as_str()),
-        _ => partition.map(String::as_str),
-    };
-    let title = language.say("what-happened", json!({ "partition": name, "record": record }));
-
-    let events = happened.lines.iter().map(|line| Event {
-        at_ms: line.at_ms,
-        time: format!("{}.{:03}s", line.at_ms / 1_000, line.at_ms % 1_000),
-        mark: match line.statement.fact {
-            Fact::Fault { .. } => "!",
-            _ if line.is_outcome && is_explained(run) => HARM,
-            _ => "",
-        },
-        text: text_of(line, language),
-        setting: line.setting.as_ref().map(|it| format!("{}={}", it.name, it.value)),
-    });
-    let rest = match happened.left_out {
-        0 => None,
-        amount => Some(language.say("more-events", json!({ "amount": amount }))),
-    };
-    Some(Timeline { title: qualified(title, qualifiers, language), events: events.collect(), rest })
-}
-
-fn text_of(line: &Line, language: Language) -> String {
-    let text = language.line(&line.statement);
-
-    // One incident often causes the same event on several connections at once.
-    if line.last_ms - line.at_ms < REPEATS_MS_MIN {
-        return text;
-    }
-    let fields = json!({ "text": text, "amount": line.times, "last": line.last_ms });
-    language.say("repeated-line", fields)
-}
-
-fn needs(run: &CheckedRun, language: Language) -> Option<String> {
-    let mut facts = run.needs_of(run.first_occurrence(), run.first_explanation());
-    facts.retain(|fact| !matches!(fact, Fact::Needed { need: Need::Named | Need::NotKnown, .. }));
-    if facts.is_empty() || !is_explained(run) {
-        return None;
-    }
-
-    let marked = run.what_happened().lines.iter().filter_map(|line| match line.statement.fact {
-        Fact::Fault { fault, .. } => Some(Some(fault)),
-        _ => None,
-    });
-    let marked = marked.sorted().dedup().collect_vec();
-    if let [Fact::Needed { need: Need::All, factors, .. }] = &facts[..]
-        && run.program_explanation().is_none()
-        && factors.iter().map(|factor| factor.fault).sorted().eq(marked)
-    {
-        return Some(language.say("needs-marked", json!({ "amount": factors.len() })));
-    }
-
-    let text = language.paragraph(facts.iter().map(|fact| language.fact(fact)));
-    Some(language.plain("needs") + &language.plain("colon") + &text)
 }
 
 /// Points to what helps against the mode in general, unless a fix was found.

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use faultline_scenario::escape::{markdown, printable};
 use itertools::Itertools as _;
 use serde::Serialize;
 use serde_json::json;
@@ -86,7 +87,7 @@ impl Steps {
             for row in rows {
                 match column.checked_sub(row.change.width()) {
                     Some(gap) => {
-                        let lead = format!("    {}{}   ", row.change, " ".repeat(gap));
+                        let lead = format!("    {}{}   ", printable(&row.change), " ".repeat(gap));
                         wrap(text, &remark(row), &lead, look);
                     }
                     None => {
@@ -100,10 +101,12 @@ impl Steps {
 }
 
 impl Comparison {
-    /// `runs` are those without and with the change, on the same seed.
+    /// `runs` are those without and with the change, on the same seed. `remarks` say what the change
+    /// costs, and what still fails. A page has them elsewhere, but the Markdown is pasted alone.
     pub(crate) fn of(
         steps: &Steps,
         runs: Option<[&CheckedRun; 2]>,
+        remarks: &[String],
         language: Language,
     ) -> Comparison {
         let word = |name: &str| language.label("comparison", name);
@@ -126,7 +129,8 @@ impl Comparison {
                 Some(language.say("comparison-seed", json!({ "seed": before.seed.to_string() })));
         }
 
-        let markdown = tables.iter().map(Table::markdown).chain(note.clone()).join("\n");
+        let paragraphs = note.iter().chain(remarks).map(|paragraph| markdown(paragraph) + "\n");
+        let markdown = tables.iter().map(Table::markdown).chain(paragraphs).join("\n");
         Comparison {
             title: word("title"),
             tables,
@@ -166,7 +170,7 @@ impl Table {
         let mut text =
             format!("| {} |\n{}|\n", self.header.join(" | "), "|---".repeat(self.header.len()));
         for row in &self.rows {
-            let _ = writeln!(text, "| {} |", row.join(" | "));
+            let _ = writeln!(text, "| {} |", row.iter().map(|cell| markdown(cell)).join(" | "));
         }
         text
     }

@@ -2,11 +2,13 @@
 
 use std::fmt::Write;
 
+use faultline_scenario::escape::printable;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::fix::FixText;
+use super::story::{Event, Timeline, Why};
 use super::verdict::{Row, Variant};
-use super::{Answer, Event, Results, Timeline, Tone, Why};
+use super::{Answer, Results, Tone};
 use crate::look::wrap_at;
 use crate::{Look, wrap};
 
@@ -33,7 +35,8 @@ impl Answer {
     /// The beginning of the first part. It is known before a user's program has its further runs.
     pub fn verdict_part(&self, look: Look) -> String {
         let mut text = String::new();
-        let _ = writeln!(text, "{}  {}", look.paint(self.tone.code(), &self.status), self.subject);
+        let status = look.paint(self.tone.code(), &self.status);
+        let _ = writeln!(text, "{status}  {}", printable(&self.subject));
 
         let mut verdict = String::new();
         match &self.results {
@@ -61,10 +64,10 @@ impl Answer {
             write_problem(&mut text, problem, look);
         }
 
-        if let Some(why) = &self.why {
+        if let Some(why) = &self.story.why {
             write_why(&mut text, why, look);
         }
-        if let Some(timeline) = &self.timeline {
+        if let Some(timeline) = &self.story.timeline {
             text.push('\n');
             write_timeline(&mut text, timeline, look);
         }
@@ -74,10 +77,10 @@ impl Answer {
     /// The faults that are needed, each further Why, the fix and the other harms.
     pub fn second_part(&self, look: Look) -> String {
         let mut text = String::new();
-        if let Some(needs) = &self.needs {
+        if let Some(needs) = &self.story.needs {
             wrap(&mut text, needs, "  ", look);
         }
-        for why in &self.further_whys {
+        for why in &self.story.further_whys {
             write_why(&mut text, why, look);
         }
 
@@ -123,15 +126,17 @@ impl Tone {
 }
 
 fn left(text: &str, width: usize) -> String {
+    let text = printable(text);
     format!("{text}{}", " ".repeat(width.saturating_sub(text.width())))
 }
 
 fn right(text: &str, width: usize) -> String {
+    let text = printable(text);
     format!("{}{text}", " ".repeat(width.saturating_sub(text.width())))
 }
 
 fn widest<'a>(texts: impl Iterator<Item = &'a String>) -> usize {
-    texts.map(|text| text.width()).max().unwrap_or(0)
+    texts.map(|text| printable(text).width()).max().unwrap_or(0)
 }
 
 /// Writes `lead`, a coloured mark and wrapped prose.
@@ -240,7 +245,7 @@ fn write_expectations(text: &mut String, mut lead: String, rows: &[Row], look: L
             && used + 2 + width <= look.width
         {
             text.pop();
-            let _ = writeln!(text, "  {} {phrase}", look.paint(tone.code(), mark));
+            let _ = writeln!(text, "  {} {}", look.paint(tone.code(), mark), printable(phrase));
             column = Some(used + 2 + width);
         } else {
             write_marked(text, &lead, (mark, *tone), phrase, look);
@@ -276,7 +281,7 @@ fn write_timeline(text: &mut String, timeline: &Timeline, look: Look) {
         } else {
             edge.saturating_sub(setting.width())
         };
-        let _ = writeln!(text, "{}{}", " ".repeat(gap), look.paint(FAINT, setting));
+        let _ = writeln!(text, "{}{}", " ".repeat(gap), look.paint(FAINT, &printable(setting)));
     }
 
     if let Some(rest) = &timeline.rest {

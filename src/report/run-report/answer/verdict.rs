@@ -368,19 +368,20 @@ fn is_time(expectation: &ExpectationReport) -> bool {
     metric_info(expectation.name).is_some_and(|metric| metric.kind == MetricKind::Millis)
 }
 
-/// The value of an expectation. A time near its limit keeps all digits, because rounding could
-/// move it to the other side.
+/// The value of an expectation.
 pub(crate) fn found(expectation: &ExpectationReport, language: Language) -> String {
     let ExpectationReport { actual, value, .. } = *expectation;
     if !expectation.is_checked() && actual == 0 {
         return language.plain("not-measured");
     }
 
-    let rounded = in_unit(is_time(expectation), actual, language);
-    if is_time(expectation) && rounded == language.duration(value) {
-        return language.exact_duration(actual);
-    }
-    rounded
+    if is_time(expectation) { time_beside(actual, value, language) } else { actual.to_string() }
+}
+
+/// A time near its limit keeps all digits, because rounding could move it to the other side.
+pub(crate) fn time_beside(ms: u64, limit_ms: u64, language: Language) -> String {
+    let rounded = language.duration(ms);
+    if rounded == language.duration(limit_ms) { language.exact_duration(ms) } else { rounded }
 }
 
 /// `< 15 s`, or `0` for an equality.

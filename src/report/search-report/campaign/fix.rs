@@ -81,7 +81,7 @@ impl FixReport {
     }
 
     pub(super) fn answer(&self) -> ListAnswer {
-        ListAnswer::of(&self.list, !self.newly_failed.is_empty(), Language::English)
+        ListAnswer::of(&self.list, !self.newly_failed.is_empty(), self.result(), Language::English)
     }
 
     /// Says what still fails.

@@ -3,21 +3,22 @@
 //! The panels draw the [`Series`] of a run, and have the names of Kafka's metrics. They use only
 //! the colours of `palette.css`, so that a page can replace them in dark mode.
 
+mod bars;
 mod curves;
 mod servers;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_verdict::series::{Partitions, Series, Wait};
+use faultline_verdict::series::{Partitions, Series};
 use itertools::Itertools as _;
 use plotters::style::{Color, RGBColor};
 use serde_json::json;
 
 use super::sheet::{AXIS, Axis, BOLD, Font, LEFT, PLAIN, Plot, SMALL, Sheet, round_time};
-use super::{ACCENT, AMBER, BAD, INK, LINE, LOSS, Layout, MUTED, PAPER, Picture, name_of, number};
-use crate::answer::{self, limit_of};
-use crate::{CheckedRun, ExpectationReport, Harm, Language, Metric, View};
+use super::{ACCENT, AMBER, BAD, INK, LINE, Layout, MUTED, PAPER, Picture, name_of};
+use crate::clients::Introductions;
+use crate::{CheckedRun, ExpectationReport, Language, Metric};
 
 // These sizes are in pixels.
 const BAR: i32 = 22;
@@ -38,7 +39,7 @@ pub struct Marker {
 pub struct IncidentChart<'a> {
     pub run: &'a CheckedRun,
     pub series: &'a Series,
-    /// The metric that the page is about. Its panel comes first.
+    /// The metric that the page is about. It gets a panel even if it would have none otherwise.
     pub asked: Option<Metric>,
     /// In the order of time, and numbered from 1.
     pub markers: &'a [Marker],
@@ -84,10 +85,16 @@ impl IncidentChart<'_> {
         let top = board.sheet.y;
 
         board.faults();
-        board.asked(asked);
-        for (harm, counts) in &series.harmed {
-            board.harmed(*harm, counts);
+        match asked {
+            Some(Metric::Latency) => board.latency(),
+            Some(Metric::CommittedLag) => board.committed_lag(),
+            Some(_) | None => {}
         }
+        board.member_ends();
+        for records in &series.harmed {
+            board.harmed(records);
+        }
+        board.waits(asked);
         board.servers();
         board.records();
         board.partitions();
@@ -173,6 +180,32 @@ impl Dashboard<'_> {
         self.time.pixel(micros(at), self.across.clone())
     }
 
+    /// `41.2 s to 71.3 s`, or one time for a moment.
+    fn times(&self, period: &Range<Duration>) -> String {
+        // A tenth of a second could not tell the ends of a shorter period apart.
+        let length = period.end - period.start;
+        let is_short = !length.is_zero() && length < Duration::from_secs(1);
+        let [start, end] = [period.start, period.end].map(|at| {
+            let ms = at.as_millis() as u64;
+            self.language.exact_duration(if is_short { ms } else { (ms + 50) / 100 * 100 })
+        });
+
+        if start == end {
+            return start;
+        }
+        self.language.say("fault-period", json!({ "start": start, "end": end }))
+    }
+
+    /// The left edge of the texts in a plot. On a phone, no name stands beside the plot.
+    fn text_edge(&self) -> i32 {
+        if self.layout == Layout::Phone { self.margin } else { self.across.start }
+    }
+
+    /// The place nearest to `left` from which a text of this width fits.
+    fn text_start(&self, left: i32, width: i32) -> i32 {
+        left.min(self.across.end - width).max(self.text_edge())
+    }
+
     /// Writes a text on the side of a span that has more room.
     fn beside(&self, span: &Range<i32>, y: i32, text: &str, font: Font) {
         let right = self.across.end - span.end - 6;
@@ -212,42 +245,17 @@ impl Dashboard<'_> {
         };
         let place = self.panel(&self.say("faults"), &detail, rows * (BAR + 2) - 2);
 
-        for ((period, text), row) in fired.into_iter().zip(0..rows) {
+        let mut clients = Introductions::new(self.run, self.language);
+        for ((period, words), row) in fired.into_iter().zip(0..rows) {
+            let text = self.times(&period) + &self.language.plain("colon") + &clients.apply(&words);
             let top = place.start + row * (BAR + 2);
             let span = self.span(period);
             self.sheet.fill(span.clone(), top..top + BAR, AMBER.mix(0.5));
 
             // A text begins with its bar if there is room, and may reach beyond it.
-            let y = top + BAR / 2;
-            let room = self.across.end - span.start - 6;
-            if PLAIN.width(&text) <= room || span.start - self.across.start <= room {
-                self.sheet.text((span.start + 6, y), &PLAIN.cut(&text, room), PLAIN);
-            } else {
-                self.beside(&(span.start..self.across.end), y, &text, PLAIN);
-            }
-        }
-    }
-
-    /// The panel of the metric in question, unless it has one further down. An outage of writes
-    /// gets one in any case.
-    fn asked(&mut self, asked: Option<Metric>) {
-        let run = self.run;
-        let series = self.series;
-        let wait_of = |metric| {
-            let view = expectation(run, metric).map_or(View::SOURCE, |expected| expected.view);
-            series.waits.iter().find(|wait| (wait.metric, wait.view) == (metric, view))
-        };
-        match asked {
-            Some(Metric::Latency) => self.latency(),
-            Some(Metric::CommittedLag) => self.committed_lag(),
-            Some(metric) if let Some(wait) = wait_of(metric) => self.wait(wait),
-            Some(_) | None => {}
-        }
-
-        if asked != Some(Metric::WriteOutage)
-            && let Some(wait) = wait_of(Metric::WriteOutage)
-        {
-            self.wait(wait);
+            let text = PLAIN.cut(&text, self.across.end - self.text_edge());
+            let left = self.text_start(span.start + 6, PLAIN.width(&text));
+            self.sheet.text((left, top + BAR / 2), &text, PLAIN);
         }
     }
 
@@ -255,61 +263,6 @@ impl Dashboard<'_> {
     fn color_of(&self, metric: Option<Metric>, otherwise: RGBColor) -> RGBColor {
         let expected = metric.and_then(|metric| expectation(self.run, metric));
         if expected.is_some_and(ExpectationReport::has_failed) { BAD } else { otherwise }
-    }
-
-    /// `31.2 s, expected < 15 s`
-    fn with_limit(&self, metric: Metric, ms: u64) -> String {
-        let limit = expectation(self.run, metric).map(|it| limit_of(it, self.language));
-        let fields = json!({ "value": self.language.duration(ms), "limit": limit });
-        self.language.say("incident-value", fields)
-    }
-
-    fn wait(&mut self, wait: &Wait) {
-        let Wait { metric, view, subject, periods } = wait;
-        let Some(value) = self.run.metrics.get_in(*view, *metric) else { return };
-        let (Some(first), Some(last)) = (periods.first(), periods.last()) else { return };
-
-        let text = self.with_limit(*metric, value);
-        let detail = [Some(metric.name()), subject.as_deref()].into_iter().flatten().join(", ");
-        let place = self.panel(&self.say(metric.name()), &detail, BAR);
-        let color = self.color_of(Some(*metric), LOSS);
-        for period in periods {
-            self.sheet.fill(self.span(period.clone()), place.clone(), color);
-        }
-
-        self.label(self.span(first.start..last.end), place.start + BAR / 2, &text, color);
-    }
-
-    /// Writes a value beside its bars, or on them if they leave no room.
-    fn label(&self, span: Range<i32>, y: i32, text: &str, color: RGBColor) {
-        let font = BOLD.colored(color);
-        let outside = (self.across.end - span.end).max(span.start - self.across.start);
-        if outside >= font.width(text) + 6 {
-            self.beside(&span, y, text, font);
-        } else {
-            let x = (span.start + 8).min(self.across.end - font.width(text) - 4);
-            self.sheet.label((x, y), text, font);
-        }
-    }
-
-    /// Marks the times at which records were lost or repeated.
-    fn harmed(&mut self, harm: Harm, counts: &[(Duration, u64)]) {
-        let (Some((first, _)), Some((last, _))) = (counts.first(), counts.last()) else { return };
-        let name = answer::name_of(harm);
-        let place = self.panel(&self.say(name), "", BAR);
-        let color = self.color_of(harm.metric(), LOSS);
-
-        let spans = counts.iter().map(|(at, _)| self.span(*at..*at + self.end / 300));
-        for span in joined(spans) {
-            self.sheet.fill(span, place.clone(), color);
-        }
-
-        let marked: u64 = counts.iter().map(|(_, count)| count).sum();
-        let all = self.run.metrics.total(harm).amount;
-        let of_all = if all > marked { Some(number(all)) } else { None };
-        let fields = json!({ "amount": marked, "all": of_all });
-        let text = self.language.say("incident-records", fields);
-        self.label(self.span(*first..*last + self.end / 300), place.start + BAR / 2, &text, color);
     }
 
     fn shade_faults(&self, height: Range<i32>) {
