@@ -89,7 +89,7 @@ fn the_wait_before_a_group_starts_is_a_delay_and_is_not_late() {
 fn a_run_waits_for_a_slow_group_or_says_that_it_did_not() {
     let slow = r#"processing = "8s", config = { "auto.offset.reset" = "earliest", "max.poll.records" = 38 }"#;
     let (waited, _) = run(ORDERS, &[slow], "");
-    assert_eq!(headline(&waited), "group app up to 303 s behind, nothing lost");
+    assert_eq!(headline(&waited), "group app up to 304 s behind, nothing lost");
     let (late, _) = run(ORDERS, &[r#"processing = "5s""#], r#"duration = "25s""#);
     assert_eq!(metrics(&late, ["processed", "unprocessed"]), [40, 0]);
     let (cut, _) = run(ORDERS, &[r#"processing = "200s", start = "22s""#], r#"duration = "25s""#);

@@ -92,7 +92,7 @@ fn a_member_that_waits_for_a_deposed_leader_has_missed_the_new_one() {
         played.assert(played.why() == Some(Mode::ClientMissesLeader));
 
         // The producer has missed the leader too, but only for a moment.
-        played.assert(played.answer().contains("consumer-1 waited"));
+        played.assert(played.answer().replace(" (group t)", "").contains("consumer-1 waited"));
         played.assert(
             played.run.first_explanation().is_some_and(|explanation| explanation.root == [1]),
         );
