@@ -45,7 +45,7 @@ check = "API_KEY=s3same-check sh check.sh"
 const JOB: &str = r#"got="$* $DB_PASSWORD $DSN $MODE ${OWN:-$INHERITED}"
 echo "$got"
 [ "$got" = "--password=s3same-option --token s3same-next s3same-login s3same-variable db://shop:s3same-url@db 2 s3same-inherited" ] || exit 7
-echo all arrived
+echo all arrived | tee result
 "#;
 
 /// The variables that a saved copy of [`SERVICE`] needs.
@@ -72,7 +72,7 @@ impl Project {
         project.write("shop.toml", scenario);
         project.write("client.properties", "ssl.truststore.password=s3same-file\n");
         project.write("job.sh", JOB);
-        project.write("check.sh", "[ $API_KEY = s3same-check ] && echo \"$API_KEY\"");
+        project.write("check.sh", "[ $API_KEY = s3same-check ] && echo $API_KEY result*");
         project
     }
 
