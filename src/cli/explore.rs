@@ -12,9 +12,9 @@ use faultline_explore::{Explored, Options, Outcome, Reductions, Round, Space, Ta
 use faultline_fuzz::shard::{Block, Plan, Shard};
 use faultline_run_report::chart::counted;
 use faultline_run_report::folder::OutputFolder;
-use faultline_run_report::page::quote;
 use faultline_run_report::{SCHEMA, wrap};
 use faultline_runner::pool::lock;
+use faultline_scenario::escape::shell_word;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use faultline_search_report::explored;
 use itertools::Itertools as _;
@@ -121,12 +121,12 @@ impl ExploreArgs {
         ];
 
         let mut command =
-            format!("faultline explore {}", quote(&self.scenario.display().to_string()));
+            format!("faultline explore {}", shell_word(&self.scenario.display().to_string()));
         command += consent_option();
         command += &faultline_run_report::set_options(&self.choice.set);
         for (name, value) in values {
             if !value.is_empty() {
-                command += &format!(" --{name} {}", quote(&value));
+                command += &format!(" --{name} {}", shell_word(&value));
             }
         }
         if self.keep_going {

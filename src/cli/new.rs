@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
-use faultline_scenario::Shipped;
+use faultline_scenario::escape::printable;
+use faultline_scenario::{Needs, Shipped, separate};
 
 use super::{Exit, print};
 
@@ -31,17 +32,20 @@ pub struct NewArgs {
 }
 
 pub fn new(NewArgs { file, from }: NewArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    let text = match from {
+    let (text, needs) = match from {
         Some(name) => {
             let source = shipped.find(&name)?;
-            source.load()?;
-            source.text().with_context(|| format!("cannot read {}", name.display()))?
+            let needs = source.load()?.needs();
+            let text = source.text().with_context(|| format!("cannot read {}", name.display()))?;
+            let (text, _) = separate(&text, &[]);
+            (text, needs)
         }
-        None => include_str!("first.toml").to_owned(),
+        None => (include_str!("first.toml").to_owned(), Needs::default()),
     };
 
     let file = if file.extension().is_some() { file } else { file.with_extension("toml") };
-    let name = file.display();
+    let path = file.to_string_lossy();
+    let name = printable(&path);
     match File::create_new(&file).and_then(|mut created| created.write_all(text.as_bytes())) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             anyhow::bail!("{name} exists already. Give another name: faultline new NAME")
@@ -49,6 +53,6 @@ pub fn new(NewArgs { file, from }: NewArgs, shipped: Shipped) -> anyhow::Result<
         written => written.with_context(|| format!("cannot write {name}"))?,
     }
 
-    print(&format!("Wrote {name}. To run it: faultline run {name}\n"))?;
+    print(&format!("Wrote {name}. To run it: {}\n", needs.run_command(&path)))?;
     Ok(Exit::AsExpected)
 }

@@ -180,6 +180,11 @@ fn no_search_saves_a_secret_and_its_printed_command_names_them() {
     project.run(&format!("faultline fuzz {options} --seeds 1 --shard 1/1 --out reports/shard"), 0);
     project.run(&format!("faultline fuzz {options} --seeds 1 --shard 1/1 --out reports/shard"), 0);
 
+    let topic = "# A claim.\nduration = '4s'\ntopic = [{ name = 'orders' }]\n";
+    project.write("service.toml", &format!("{topic}{SERVICE}"));
+    let copied = project.run("faultline new reports/copy --from service.toml", 0);
+    assert!(printed_command(&copied).ends_with("run reports/copy.toml --allow-commands"));
+
     let command = format!("{} --log client=info", printed_command(&shrunk));
     assert!(project.run(&command, 2).contains("no value for DB_PASSWORD, DSN, FAULTLINE_ARG_"));
     project.variables = VARIABLES.into();

@@ -8,6 +8,7 @@ use faultline_fuzz::incidents::{Incident, IncidentResult, Row};
 use faultline_run_report::chart::{GridCell, Picture, duration, for_both_screens, number};
 use faultline_run_report::page::{self, Neighbours, Origin};
 use faultline_run_report::{CheckedRun, Language, Mode, Text};
+use faultline_scenario::escape::{self, shell_word};
 use itertools::Itertools as _;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, context};
@@ -388,7 +389,9 @@ impl Durability<'_> {
             command: Some(command.clone()),
             neighbours: Some(Neighbours::beside("durability.svg")),
         };
-        let markdown = Environment::new().render_str(include_str!("report.md"), &context)?;
+        let mut environment = Environment::new();
+        environment.add_filter("text", |words: Value| escape::markdown(&words.to_string()));
+        let markdown = environment.render_str(include_str!("report.md"), &context)?;
         Ok([markdown, page::render(include_str!("report.html"), &origin, context)?])
     }
 }
@@ -412,8 +415,9 @@ fn own_cause(row: &Row, setting: &str, words: Words) -> Option<Cause> {
         "when": row.title.say(words.language),
         "has_failed": row.has_failed(),
     });
-    let command =
-        |run: &CellRun<'_>| (Some(run.values.join(", ")), format!("faultline run {}", run.file));
+    let command = |run: &CellRun<'_>| {
+        (Some(run.values.join(", ")), format!("faultline run {}", shell_word(&run.file)))
+    };
     Some(Cause {
         id: cell_name(row, setting),
         title: words.say("own-failure", fields),

@@ -75,11 +75,6 @@ pub fn seeds(first: u64, count: u64) -> Text {
     Text::say("seed-range", json!({ "first": first.to_string(), "last": last.to_string() }))
 }
 
-/// The command that runs a saved scenario.
-pub fn run_command(file: &str, has_commands: bool) -> String {
-    format!("faultline run {}{}", quote(file), faultline_scenario::consent_option(has_commands))
-}
-
 /// Escapes a text, and marks its settings and whatever stands in backticks as code.
 fn prose(text: &str) -> Value {
     let is_in_setting = |letter: char| letter.is_ascii_alphanumeric() || "._=-".contains(letter);

@@ -109,6 +109,7 @@ impl FailureReport {
             seeds: Vec::new(),
             runs: 0,
             has_commands: case.scenario.has_commands(),
+            needs: case.scenario.needs(),
             command,
             scenario: None,
             page: None,

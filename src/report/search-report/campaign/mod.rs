@@ -20,7 +20,7 @@ use faultline_run_report::{
     Answer, CheckedRun, Language, Look, SCHEMA, Text, Verdict, confirming_command, count, list,
     wrap,
 };
-use faultline_scenario::{FaultKind, Scenario, render};
+use faultline_scenario::{FaultKind, Needs, Scenario, render};
 use itertools::Itertools as _;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
@@ -156,6 +156,8 @@ pub struct FailureReport {
     /// Its scenario starts a program of this machine.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_commands: bool,
+    #[serde(skip)]
+    needs: Needs,
     /// The command that reruns the lowest seed.
     command: String,
     /// The file that shows it; `null` if it was not shrunk.
@@ -211,7 +213,7 @@ fn save_run<E>(
     let scenario = Scenario { title, ..campaign.saved_scenario(seed) };
 
     let path = save(&format!("{name}-seed-{seed}.toml"), &render(&scenario, &[]))?;
-    Ok(page::run_command(&path.display().to_string(), scenario.has_commands()))
+    Ok(scenario.needs().run_command(&path.display().to_string()))
 }
 
 impl KnownReport {
@@ -258,6 +260,7 @@ impl FailureReport {
             seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
             runs: found.seeds.len(),
             has_commands: scenario.has_commands(),
+            needs: scenario.needs(),
             command: Campaign { first_seed: found.seed(), seeds: 1, ..campaign.clone() }.command(),
             scenario: None,
             page: None,
@@ -319,7 +322,7 @@ impl FailureReport {
                 let what =
                     if self.values.is_empty() { &self.signature } else { &list(&self.values) };
                 wrap(text, &format!("When {when}{}: {what}", self.conditions()), "", look);
-                let run = |file: &String| page::run_command(file, self.has_commands);
+                let run = |file: &String| self.needs.run_command(file);
                 let command = self.scenario.as_ref().map_or(self.command.clone(), run);
                 let _ = writeln!(text, "{} {command}", look.bold("Reproduce:"));
                 return;
@@ -329,7 +332,7 @@ impl FailureReport {
             }
             let _ = writeln!(text, "{} {}", look.bold("Reproduce:"), self.command);
             if let Some(file) = &self.scenario {
-                let command = page::run_command(file, self.has_commands);
+                let command = self.needs.run_command(file);
                 let _ = writeln!(text, "{} {command}", look.bold("Saved:"));
             }
             return;
@@ -340,7 +343,7 @@ impl FailureReport {
         let answer = self.answer(fixes, look.language).expect("it has a run");
         text.extend(["\n", &answer.first_part(look), &answer.second_part(look)]);
 
-        let command = page::run_command(file, self.has_commands);
+        let command = self.needs.run_command(file);
         let _ = writeln!(text, "\n{} {command}", look.bold("Reproduce:"));
 
         // A confirmation plays only this failure, and could pass while the file is still unsafe.
@@ -397,10 +400,10 @@ impl FailureReport {
                 self.faults_before,
                 self.faults_after,
                 self.shrink_ms as f64 / 1000.0,
-                page::run_command(scenario, self.has_commands)
+                self.needs.run_command(scenario)
             );
         } else if let (Some(scenario), Some(_)) = (&self.scenario, self.incident) {
-            let _ = writeln!(text, "  {}", page::run_command(scenario, self.has_commands));
+            let _ = writeln!(text, "  {}", self.needs.run_command(scenario));
         }
         text
     }
@@ -797,8 +800,13 @@ impl Report {
             Some((failure.origin(), failure.answer(&self.fixes, Language::English)?))
         });
         let fixes = Vec::from_iter(self.fixes.iter().map(|fix| (fix.answer(), fix.result())));
+        let run_commands =
+            Vec::from_iter(self.failures.iter().map(|failure| {
+                failure.scenario.as_ref().map(|file| failure.needs.run_command(file))
+            }));
         let values = context! {
             charts,
+            run_commands => Value::from(Serde(run_commands)),
             verdict => self.verdict(),
             what => self.what(),
             outlook => self.outlook(),
