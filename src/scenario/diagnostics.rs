@@ -101,13 +101,33 @@ impl ScenarioError {
             .with_context_lines(1)
             .without_syntax_highlighting()
             .with_break_words(false);
-        let render = |diagnostic| {
+        let render = |diagnostic: &Diagnostic| {
+            let unquoted = self.without_snippet(diagnostic);
+            let diagnostic = unquoted.as_ref().unwrap_or(diagnostic);
+
             let mut out = String::new();
             let located = Located { diagnostic, source_code: &self.source_code };
             handler.render_report(&mut out, &located).expect("writing to a string does not fail");
             out
         };
         self.diagnostics.iter().map(render).join("\n")
+    }
+
+    /// Moves the place of a diagnostic into its message, if its snippet would have a very long
+    /// line. That would flood a terminal, and `miette` panics beyond column 65,535.
+    fn without_snippet(&self, diagnostic: &Diagnostic) -> Option<Diagnostic> {
+        const LINE_BYTES_MAX: usize = 2_000;
+        let Diagnostic { line, column, message, span, .. } = diagnostic;
+
+        let text = self.source_code.inner();
+        let (last_line, _) = line_and_column(text, span.as_ref()?.end);
+        let mut quoted = text.lines().take(last_line + 1).skip(line.saturating_sub(2));
+        if quoted.all(|line| line.len() <= LINE_BYTES_MAX) {
+            return None;
+        }
+
+        let message = format!("{}:{line}:{column}: {message}", self.file);
+        Some(Diagnostic { message, span: None, ..diagnostic.clone() })
     }
 }
 

@@ -42,8 +42,9 @@ impl FileKind {
     pub fn bytes_max(self) -> u64 {
         match self {
             FileKind::Properties => 4 << 20,
-            // A scenario with 10,000 faults has less than 1 MiB.
-            FileKind::Scenario => 16 << 20,
+            // A scenario with 10,000 faults has less than 1 MiB. To parse TOML takes fifty times
+            // its size in memory.
+            FileKind::Scenario => 2 << 20,
             // A listing has about 100 bytes for each partition.
             FileKind::Cluster | FileKind::Records => 256 << 20,
             FileKind::Report | FileKind::Shard => 1 << 30,

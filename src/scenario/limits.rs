@@ -1,5 +1,5 @@
-//! The limits of a scenario as a whole. The bounds of single keys are in `catalogue`, and the
-//! section "Limits" of the reference states them all.
+//! The limits of a scenario as a whole. The bounds of single keys are in `catalogue`, and
+//! `docs/reference/limits.md` states them all.
 //!
 //! Each limit is far above what a user's scenario has. It catches a typing error or a generated
 //! file before the run takes days, or all memory.
@@ -28,6 +28,11 @@ const CLIENTS_MAX: u64 = 10_000;
 /// The time of a run grows faster than the number of its topics or its faults.
 const TOPICS_MAX: u64 = 20_000;
 const FAULTS_MAX: u64 = 10_000;
+
+/// A larger matrix should be split into several files.
+const VARIANTS_MAX: usize = 256;
+/// Each variant has its own copy of every topic, client and fault.
+const COPIES_MAX: usize = 200_000;
 
 /// Reports a file with too many of something. It only counts tables, because reading them all
 /// would take the time and the memory that the limits save.
@@ -79,6 +84,22 @@ fn check_count(
             .label("this table passes it")
             .help("keep only those that your question is about");
     }
+}
+
+/// Says why a scenario cannot have this number of variants.
+pub(crate) fn check_variants(count: usize, draft: &Draft, faults: &[Fault]) -> Result<(), String> {
+    if count > VARIANTS_MAX {
+        return Err(format!("the matrix has {count} variants, more than {VARIANTS_MAX}"));
+    }
+
+    let copies = count * (draft.topics.len() + draft.workloads.len() + faults.len());
+    if copies > COPIES_MAX {
+        return Err(format!(
+            "the {count} variants have {copies} topics, clients and faults together, and the \
+             limit is {COPIES_MAX}"
+        ));
+    }
+    Ok(())
 }
 
 /// Parses one duration, such as that of the run or a delay. A run waits for a delayed message even

@@ -339,7 +339,7 @@ fn the_output_does_not_depend_on_the_jobs() {
 
 #[test]
 fn a_scenario_beyond_the_memory_gets_a_warning_before_it_starts() {
-    // A record takes about 2,120 bytes. The late start keeps the run from really taking that memory.
+    // A record takes about 2,120 bytes. The late start keeps the run from taking that memory.
     let first_line = |gigabytes: f64| {
         let records = (gigabytes * 1e9 / 2_120.0) as u64;
         let huge =

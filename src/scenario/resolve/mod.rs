@@ -26,13 +26,10 @@ use crate::draft::{BrokerDraft, Draft, Setting, TopicDraft, find_setting, report
 use crate::expect::ExpectDraft;
 use crate::model::{Axis, Cluster, Fault, Topic, Variant};
 use crate::vocabulary::{DEFECTS_AXIS, RELEASE_AXIS};
-use crate::{Workload, expression, share};
+use crate::{Workload, expression, limits, share};
 
 /// Why applying a value cannot fail: the draft keeps only valid ones.
 const CHECKED: &str = "checked when it was read";
-
-/// A larger matrix should be split into several files.
-const VARIANTS_MAX: usize = 256;
 
 /// The value of one axis at one point. The default `acks` axis is not in the file, so it has no
 /// `span`.
@@ -54,9 +51,8 @@ pub(super) fn variants(
     diagnostics: &mut Diagnostics,
 ) -> Vec<Variant> {
     let count = axes.iter().fold(1_usize, |count, axis| count.saturating_mul(axis.values.len()));
-    if count > VARIANTS_MAX {
+    if let Err(message) = limits::check_variants(count, draft, faults) {
         let span = draft.axes.last().map_or(0..0, |axis| axis.name.span.clone());
-        let message = format!("the matrix has {count} variants, more than {VARIANTS_MAX}");
         diagnostics.add(&span, message).help("split the scenario");
         return Vec::new();
     }

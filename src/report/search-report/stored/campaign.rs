@@ -157,8 +157,8 @@ impl StoredCampaign {
         if self.own.is_none() {
             return "Merge with that build to get a scenario for each failure.";
         }
-        "Merge with that build to also play the named incidents, to confirm the failures of a small \
-         copy at full size, and to get a scenario for each failure."
+        "Merge with that build to also play the named incidents, to confirm the failures of a \
+         small copy at full size, and to get a scenario for each failure."
     }
 }
 
