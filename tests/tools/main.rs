@@ -8,6 +8,7 @@ mod consent;
 mod folders;
 mod hand_over;
 mod on_kafka;
+mod released;
 mod secrets;
 mod serve;
 mod text;

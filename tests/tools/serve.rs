@@ -24,6 +24,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
@@ -33,11 +34,11 @@ use kafka_protocol::messages::{
     DescribeLogDirsRequest, DescribeProducersRequest, DescribeTransactionsRequest, FetchRequest,
     FindCoordinatorRequest, InitProducerIdRequest, ListPartitionReassignmentsRequest,
     ListTransactionsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
-    ProduceRequest, ProduceResponse, TopicName, WriteTxnMarkersRequest,
+    OffsetFetchRequest, ProduceRequest, ProduceResponse, TopicName, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{
-    Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+    Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use serde_json::{Value, json};
 
@@ -903,6 +904,38 @@ fn a_new_topic_takes_records_as_soon_as_the_metadata_names_it() {
         settled(|| server.ask(0, &request, 9), |response| response.topics[0].error_code);
         assert_eq!(produce_error(&server.ask(0, &produce_to(name, 4, batch(None)), 7)), 0);
     }
+}
+
+#[test]
+fn the_released_data_has_its_records_and_its_committed_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = crate::released::released("serve-data.tar.gz");
+    let mut tar = Command::new("tar");
+    assert!(tar.arg("-xzf").arg(archive).current_dir(dir.path()).status().unwrap().success());
+
+    // The records grow older with every day.
+    let mut command = serve(&dir.path().join("data"), 1);
+    command.args(["--config", "log.retention.ms=-1"]);
+    let server = Server::run(command, 1);
+
+    let orders = TopicName("orders".into());
+    let all = FetchPartition::default().with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default().with_topic(orders.clone()).with_partitions(vec![all]);
+    let fetch = FetchRequest::default().with_topics(vec![topic]);
+    let fetched = settled(
+        || server.ask(0, &fetch, 11).responses.remove(0).partitions.remove(0),
+        |partition| partition.error_code,
+    );
+    let batches = RecordBatchDecoder::decode_all(&mut fetched.records.unwrap()).unwrap();
+    let offsets = batches.iter().flat_map(|batch| &batch.records).map(|record| record.offset);
+    assert_eq!(Vec::from_iter(offsets), Vec::from_iter(0..100));
+
+    let topic =
+        OffsetFetchRequestTopic::default().with_name(orders).with_partition_indexes(vec![0]);
+    let group = StrBytes::from_static_str("billing").into();
+    let request = OffsetFetchRequest::default().with_group_id(group).with_topics(Some(vec![topic]));
+    let committed = settled(|| server.ask(0, &request, 7), |response| response.error_code);
+    assert_eq!(committed.topics[0].partitions[0].committed_offset, 40);
 }
 
 #[test]
