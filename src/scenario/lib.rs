@@ -55,6 +55,7 @@ mod secret;
 pub mod settings;
 mod share;
 mod shipped;
+mod storage;
 mod table;
 mod timeouts;
 mod tolerance;
@@ -289,6 +290,10 @@ fn foreign_syntax(line: &str) -> Option<&'static str> {
     let code = outside_strings.split('#').next().unwrap_or_default();
     if code.contains(['“', '”', '‘', '’']) {
         Some("a string needs straight quotes (\"), and these are curly")
+    } else if code.contains(|c: char| c.is_whitespace() && !c.is_ascii()) {
+        Some("this line has a no-break space or another special blank; type a plain one")
+    } else if code.starts_with("```") {
+        Some("this is a fence of Markdown; remove it")
     } else if code.replace("://", "").contains("//") {
         Some("a comment begins with `#`, and not with `//`")
     } else {

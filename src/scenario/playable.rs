@@ -75,6 +75,8 @@ pub fn missing_in_cluster(variant: &Variant) -> Option<String> {
         "`combined = true`: a broker and a controller in one JVM"
     } else if variant.cluster.disk_bytes.is_some() {
         "a simulated disk for `disk-bytes`"
+    } else if !variant.cluster.ephemeral.is_empty() {
+        "a simulated disk for ephemeral `storage`"
     } else if config.kraft_version > 0 {
         "`kraft.version` 1: controllers that are formatted with their voters"
     } else if config.producer_id_block_size != BrokerConfig::default().producer_id_block_size {

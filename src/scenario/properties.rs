@@ -38,6 +38,9 @@ pub(super) fn read(
     let is_of_output = is_of_stage && scope == Scope::Producer;
     let mut sorter = Sorter::default();
     let config = settings::parse(&text).and_then(|mut entries| {
+        if entries.is_empty() {
+            diagnostics.note_once(format!("{place}: it has no setting."));
+        }
         if is_of_output {
             entries.retain(|entry| !output::is_fixed(&entry.key));
         } else if settings::check_scope(scope, &entries).is_err() {

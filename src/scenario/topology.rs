@@ -1,6 +1,6 @@
 //! The names of a variant's machines, and the machines that a target means before the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::{BrokerId, machine_of};
 use faultline_world::sim::{LinkModel, Load, MachineModel};
@@ -33,6 +33,13 @@ pub fn whole_nodes(mut machines: Vec<String>, combined: &[(String, String)]) -> 
         }
     }
     machines
+}
+
+/// The servers whose disks are empty after every restart. Both halves of a combined node have one
+/// disk.
+pub fn ephemeral(variant: &Variant) -> BTreeSet<String> {
+    let named = variant.cluster.ephemeral.iter().flat_map(|target| names(target, variant));
+    whole_nodes(named.collect(), &combined(variant)).into_iter().collect()
 }
 
 /// The model of each server, and of each client whose clock is wrong.

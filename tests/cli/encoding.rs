@@ -196,3 +196,21 @@ fn a_scenario_gets_the_setting_however_its_properties_were_saved() {
     let message = refusal("faultline run mine.toml", &here);
     assert!(message.contains("line 2: `\\u` needs four hexadecimal digits"), "{message}");
 }
+
+#[test]
+fn a_file_that_was_pasted_or_exported_gets_the_cause_of_its_error() {
+    let with_properties = format!("{SCENARIO}[cluster]\nproperties = 'p.properties'");
+    for (line, text, cause) in [
+        ("faultline run file", SCENARIO.replace("name = ", "name =\u{a0}"), "a no-break space"),
+        ("faultline run file", format!("```toml\n{SCENARIO}```\n"), "a fence of Markdown"),
+        ("faultline run file", with_properties, "line 1: `log.retention.hours` must be"),
+        ("faultline check file", HISTORY.replace('\n', "\r"), "a carriage return alone"),
+        ("faultline check file", format!("[\n{HISTORY}]\n"), "line 1: expected one whole JSON"),
+    ] {
+        let here = directory_with("");
+        fs::write(here.path().join("file"), text).unwrap();
+        fs::write(here.path().join("p.properties"), "log.retention.hours=\"1\"\n").unwrap();
+        let message = refusal(line, &here);
+        assert!(message.contains(cause), "{message}");
+    }
+}

@@ -18,6 +18,7 @@ mod released;
 mod replay;
 mod scenarios;
 mod simulations;
+mod storage;
 mod usage;
 mod waiting;
 mod weak;

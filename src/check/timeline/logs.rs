@@ -3,7 +3,7 @@
 //! The logs of coordinators are left out. They grow with the time that passes, and no application's
 //! record is in them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_TOPIC};
 use faultline_protocol::observe::{
@@ -122,6 +122,8 @@ pub(crate) struct Logs {
     read_from_followers: u64,
     /// The faults that replace a disk.
     replacements: Vec<Because>,
+    /// The servers whose disks go with their power.
+    ephemeral: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -139,12 +141,14 @@ impl Logs {
             .filter(|(_, it)| matches!(it.action, Action::Disk { what: DiskAction::Replace, .. }));
         Logs {
             replacements: replacements.map(|(index, _)| Because::Fault(index)).collect(),
+            ephemeral: faultline_scenario::topology::ephemeral(variant),
             ..Logs::default()
         }
     }
 
     pub fn stop(&mut self, at: Moment, event: &TraceEvent, power_lost: bool) {
-        let disk_replaced = event.because.is_some_and(|cause| self.replacements.contains(&cause));
+        let disk_replaced = event.because.is_some_and(|cause| self.replacements.contains(&cause))
+            || (power_lost && self.ephemeral.contains(event.machine.as_str()));
         self.change_all(at, event.machine, &Change::Stopped { power_lost, disk_replaced });
     }
 

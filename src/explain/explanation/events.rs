@@ -47,6 +47,12 @@ impl IndexedRun<'_> {
             TraceKind::Stopped { .. } if self.is_disk_replaced(at) => {
                 self.stopped(at, Stop::DiskReplaced)
             }
+            TraceKind::Stopped { power_lost: true }
+                if faultline_scenario::topology::ephemeral(self.variant)
+                    .contains(event.machine.as_str()) =>
+            {
+                self.stopped(at, Stop::EphemeralDisk)
+            }
             TraceKind::Stopped { power_lost } => {
                 self.stopped(at, if power_lost { Stop::PowerLoss } else { Stop::Killed })
             }

@@ -28,6 +28,7 @@ candidate_kinds! {
     NoUncleanElections: "unclean.leader.election.enable=false",
     VerificationOfTransactions: "verification of transactions",
     RackAwareness: "rack awareness",
+    Volumes: "a volume for each server",
     SpareShareStateReplica: "a spare replica of __share_group_state",
     TransactionVersionTwo: "transaction.version=2",
     LongerRequestTimeout: "longer request.timeout.ms",

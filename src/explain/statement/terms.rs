@@ -43,7 +43,7 @@ terms! {
     pub enum MessageEffect { Delayed, Dropped, Rejected }
 
     /// The way in which a machine has stopped.
-    pub enum Stop { Killed, PowerLoss, DiskReplaced, Clean }
+    pub enum Stop { Killed, PowerLoss, DiskReplaced, EphemeralDisk, Clean }
 
     /// A call of `beginTransaction`, `commitTransaction` or `abortTransaction` of `KafkaProducer`.
     pub enum TransactionAct { Begin, Commit, Abort }

@@ -34,6 +34,9 @@ use crate::testbed::Testbed;
 pub const CONTROLLER_PORT: u16 = 9093;
 pub const BROKER_PORT: u16 = 9092;
 
+/// The log directory of a controller that has a machine of its own.
+pub(crate) const CONTROLLER_LOG_DIR: &str = "data";
+
 /// The time that a JVM needs to load Kafka: 2.1 s were measured for an idle node of 4.4. On
 /// simulated time computing is almost free, so Kafka's own servers wait for this too.
 pub const START: Duration = Duration::from_secs(2);
@@ -283,7 +286,8 @@ fn add_controllers(
     } else {
         None
     };
-    let log_dir = if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
+    let log_dir =
+        if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { CONTROLLER_LOG_DIR };
 
     for voter in voters {
         let (node_id, listen) = voter;

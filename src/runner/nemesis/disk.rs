@@ -49,15 +49,15 @@ impl Nemesis {
             }
             DiskAction::Replace => {
                 for machine in machines {
-                    self.replace_disk(machine, on);
+                    self.replace_disks(machine, std::slice::from_ref(on));
                 }
                 machines.to_vec()
             }
         }
     }
 
-    /// Cuts the power of a machine, gives it an empty disk, and tells the checker what is lost.
-    fn replace_disk(&mut self, machine: &str, on: &DiskScope) {
+    /// Cuts the power of a machine, gives it empty disks, and tells the checker what is lost.
+    pub(super) fn replace_disks(&mut self, machine: &str, disks: &[DiskScope]) {
         if self.crash_of_client(machine).is_some() {
             return self.kill(machine);
         }
@@ -65,7 +65,8 @@ impl Nemesis {
 
         // The logs are listed first, because the power loss removes directories that were not
         // synced.
-        let logs = self.cluster.testbed.logs(machine, on);
+        let logs =
+            Vec::from_iter(disks.iter().flat_map(|on| self.cluster.testbed.logs(machine, on)));
         let has_metadata = logs.iter().any(|log| *log.name == *METADATA_LOG);
         self.stop(machine, Some(Survivors::NOTHING), now);
         for partition in logs {
@@ -75,12 +76,18 @@ impl Nemesis {
         }
 
         self.note_disk_hits();
-        let ended_faults = self.cluster.testbed.replace_disk(machine, on.log_dir.as_deref());
-        self.forget_disk_faults(machine, &ended_faults, now);
+        let is_broker = broker_of(machine).is_some();
+        for log_dir in disks.iter().map(|on| on.log_dir.as_deref()) {
+            let ended_faults = self.cluster.testbed.replace_disk(machine, log_dir);
+            self.forget_disk_faults(machine, &ended_faults, now);
 
-        if broker_of(machine).is_some() {
-            self.cluster.limit_disks(machine, on.log_dir.as_deref());
-        } else if has_metadata {
+            // The size of a disk is one of its faults, unless the healing has already ended it.
+            if is_broker && !ended_faults.is_empty() {
+                self.cluster.limit_disks(machine, log_dir);
+            }
+        }
+
+        if !is_broker && has_metadata {
             self.cluster.recorder.state().cluster.controller_lost_its_disk(Name::of(machine));
         }
     }

@@ -57,7 +57,10 @@ impl Machines for Nemesis {
         if self.crash_of_client(machine).is_some() {
             return self.kill(machine);
         }
-        self.stop(machine, Some(survivors), self.cluster.testbed.now());
+        let has_lost_power = self.empty_ephemeral_disk(machine);
+        if !has_lost_power {
+            self.stop(machine, Some(survivors), self.cluster.testbed.now());
+        }
     }
 
     fn start(&mut self, machine: &str) {

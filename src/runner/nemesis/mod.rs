@@ -10,6 +10,7 @@ mod budget;
 mod combined;
 mod disk;
 mod effects;
+mod ephemeral;
 mod holds;
 mod links;
 mod messages;
@@ -35,6 +36,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use self::admission::Admissions;
 pub use self::budget::fits_budget;
+use self::ephemeral::EphemeralDisks;
 pub(crate) use self::holds::Holds;
 pub use self::links::LinkFaults;
 pub(crate) use self::messages::needs_frame_reader;
@@ -77,6 +79,7 @@ pub(crate) struct Nemesis {
     restarts: Vec<(String, Option<usize>)>,
     /// Controllers of combined nodes that were asked to stop after their broker.
     stopping_controllers: BTreeSet<String>,
+    ephemeral: EphemeralDisks,
     /// The rolling restarts that are under way, by the index of their fault.
     rolls: BTreeMap<usize, Rolling>,
     /// The target of a mirror, as a nemesis without faults. It resolves the roles there.
@@ -155,6 +158,7 @@ impl Nemesis {
             shutting_down: Vec::new(),
             restarts: Vec::new(),
             stopping_controllers: BTreeSet::new(),
+            ephemeral: EphemeralDisks::of(variant),
             rolls: BTreeMap::new(),
             remote: None,
         }
@@ -385,6 +389,8 @@ impl Nemesis {
         self.shutting_down.retain(|other| other != machine);
         self.restarts.retain(|(other, _)| other != machine);
 
+        self.empty_ephemeral_disk(machine);
+        self.ephemeral.note_start(machine);
         self.note_in_its_cluster(self.cluster.testbed.now(), machine, TraceKind::Started);
         self.cluster.recorder.state().last_start = Some(self.cluster.testbed.now());
         self.cluster.testbed.start(machine);

@@ -256,6 +256,7 @@ fn has_plain_cluster(variant: &Variant) -> bool {
 
     has_healthy_links
         && has_healthy_machines
+        && cluster.ephemeral.is_empty()
         && !cluster.is_combined
         && cluster.release.is_none()
         && variant.mirror.is_none()

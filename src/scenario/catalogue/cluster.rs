@@ -9,7 +9,9 @@ use super::Form::{Bool, Config, Custom, Integer, Named, Text};
 use super::{BROKERS, Clients, Key, LOG_DIRS, PARTITIONS, REPLICATION_FACTOR, Table, at_least};
 use crate::render::{ToToml, non_empty, quantity};
 use crate::schema::{self, array};
-use crate::{ClockSetting, Cluster, FaultKind, LinkSetting, Scenario, Tolerance, Topic, hardware};
+use crate::{
+    ClockSetting, Cluster, FaultKind, LinkSetting, Scenario, Tolerance, Topic, hardware, storage,
+};
 
 keys! {
     TOP of Scenario:
@@ -96,6 +98,10 @@ keys! {
     /// Healing adds space, so that the final read can tell what was kept
     "disk-bytes": at_least(100_000), Means("unlimited"), like 6_000_000
         => |cluster| cluster.disk_bytes;
+    /// "ephemeral": each restart of a server empties its disk, as in a container without a volume.
+    /// For only some servers, write `{ ephemeral = ["broker(1)", "controllers"] }`
+    "storage": Custom(storage::schema), Is("volume"), like "ephemeral"
+        => |cluster| storage::toml(&cluster.ephemeral);
     /// when data becomes durable without an fsync. "linux": within 40 s. "never" is the worst case.
     /// A table has your kernel's settings, such as `{ "vm.dirty_expire_centisecs" = 1000 }`
     "writeback": Custom(schema::writeback), Is("linux"), like "never"
@@ -117,8 +123,9 @@ keys! {
         => |cluster| cluster.rack_aware || cluster.racks.is_empty();
     /// `[cluster.config]`: the brokers' configuration, listed at the end
     "config": Config, Means("Kafka's defaults");
-    /// your own `server.properties`, relative to the scenario file. What `config` sets counts
-    /// before it, and settings without influence on a run are listed
+    /// your own `server.properties`, relative to the scenario file. Its `process.roles`, voters and
+    /// `log.dirs` give the defaults of `combined`, `controllers` and `log-dirs`. What `config` sets
+    /// counts before it, and settings without influence on a run are listed
     "properties": Text, Means("none"), like "server.properties";
     /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline help defects` lists
     /// them

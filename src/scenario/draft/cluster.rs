@@ -12,7 +12,7 @@ use crate::catalogue::TOPIC;
 use crate::diagnostics::Diagnostics;
 use crate::model::Cluster;
 use crate::table::{Section, Spanned, Text};
-use crate::{expression, hardware, machines, properties};
+use crate::{expression, hardware, machines, properties, storage};
 
 /// Reads `[cluster]` or `[remote]`. The keys that an axis may set are returned separately.
 pub(crate) fn cluster(
@@ -45,6 +45,7 @@ pub(crate) fn cluster(
             .map_or(Duration::ZERO, |cost| cost.value),
         disk: hardware::disk(section, diagnostics),
         disk_bytes: section.whole("disk-bytes", diagnostics).map(|size| size.value.unsigned_abs()),
+        ephemeral: storage::read(section, (brokers, controllers), diagnostics),
         writeback: hardware::writeback(section, diagnostics),
         rack_latency: section
             .duration("rack-latency", diagnostics)

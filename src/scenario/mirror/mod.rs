@@ -25,7 +25,7 @@ pub const MIRROR: &str = "mirror";
 /// The prefix of an axis that sets a property of the mirror.
 pub(super) const AXIS: &str = "mirror.";
 /// The keys that only the first cluster has.
-pub(super) const NOT_REMOTE: [&str; 4] = ["combined", "observers", "defects", "kafka"];
+pub(super) const NOT_REMOTE: [&str; 5] = ["combined", "observers", "storage", "defects", "kafka"];
 
 /// A MirrorMaker 2 flow (KIP-382), with the cluster that it copies to.
 #[derive(Clone, Debug, PartialEq)]

@@ -202,6 +202,8 @@ pub struct Cluster {
     pub disk: DiskSpeed,
     /// The size of each log directory of a broker. With `None`, only a fault fills a disk.
     pub disk_bytes: Option<u64>,
+    /// The servers whose disks are empty after every restart.
+    pub ephemeral: Vec<Target>,
     /// With `None`, nothing survives a power loss without an fsync.
     pub writeback: Option<Writeback>,
     /// The additional one-way latency between machines in different racks.

@@ -165,9 +165,12 @@ impl Sorter {
         entries.sort_by_key(|entry| std::cmp::Reverse(unit(&entry.key)));
 
         let mut config = BTreeMap::new();
-        for Property { line, key, value } in entries {
-            let (key, value) = to_milliseconds(&key, value);
-            if let Some(value) = self.sort_one(scope, line, &key, &value)? {
+        for Property { line, key: written, value } in entries {
+            let (key, value) = to_milliseconds(&written, value);
+            let sorted = self
+                .sort_one(scope, line, &key, &value)
+                .map_err(|refusal| Refusal::new(line, refusal.message.replacen(&key, &written, 1)));
+            if let Some(value) = sorted? {
                 config.insert(canonical_name(scope, &key).to_owned(), value);
             }
         }

@@ -90,6 +90,9 @@ struct Content {
     /// Controllers share the processes of brokers. Otherwise they have machines of their own, which
     /// faults hit too.
     is_combined: bool,
+    /// Controllers lose their metadata if their storage is ephemeral. An incident counts that loss,
+    /// and does not simulate it.
+    may_lose_metadata: bool,
 }
 
 /// A `[[topic]]` of a scenario.
@@ -111,7 +114,7 @@ struct Load {
 /// The one way from an inventory to a scenario. The caller appends workloads, and the faults of an
 /// incident.
 fn scenario(cluster: &Inventory, content: Content) -> String {
-    let Content { claim, duration_s, topics, spare, is_combined } = content;
+    let Content { claim, duration_s, topics, spare, is_combined, may_lose_metadata } = content;
     let mut text = format!("# {claim}\n");
     for (number, broker) in
         (1..).zip(in_order(cluster)).filter(|(number, broker)| broker.id != *number)
@@ -149,6 +152,7 @@ fn scenario(cluster: &Inventory, content: Content) -> String {
                 writeln!(text, "controller-racks = {:?}", racks(&mut cluster.controllers.iter()));
         }
     }
+    text += &storage(cluster, may_lose_metadata);
     let _ = writeln!(text, "config = {}", table(&cluster.config));
 
     for TopicTable { name, replicas, config } in topics {
@@ -171,6 +175,26 @@ fn scenario(cluster: &Inventory, content: Content) -> String {
         text.extend(away.map(|(nth, _)| absence_fault(at_s, "controller", nth)));
     }
     text
+}
+
+/// The line `storage`, if some nodes lose their disks whenever they stop.
+fn storage(cluster: &Inventory, with_controllers: bool) -> String {
+    let ephemeral = |role: &str, nodes: Vec<&Node>| {
+        let numbered = (1..).zip(nodes).filter(|(_, node)| node.is_ephemeral());
+        Vec::from_iter(numbered.map(|(number, _)| format!("{role}({number})")))
+    };
+    let mut servers = ephemeral("broker", in_order(cluster).collect());
+    if with_controllers {
+        servers.extend(ephemeral("controller", cluster.controllers.iter().collect()));
+    }
+
+    if servers.is_empty() {
+        String::new()
+    } else if servers.len() == cluster.brokers.len() + cluster.controllers.len() {
+        "storage = \"ephemeral\"\n".to_owned()
+    } else {
+        format!("storage = {{ ephemeral = {servers:?} }}\n")
+    }
 }
 
 /// A crash without a restart, for a node that is already away in the user's cluster.
@@ -220,6 +244,7 @@ pub fn whole(cluster: &Inventory) -> String {
             claim: "Our cluster loses no records on an ordinary day.".to_owned(),
             topics: placed.collect(),
             is_combined: cluster.controllers.iter().all(|voter| cluster.broker(voter.id).is_some()),
+            may_lose_metadata: true,
             ..Content::default()
         },
     );
@@ -322,6 +347,7 @@ impl<'a> Play<'a> {
             topics: topics.collect(),
             spare,
             is_combined: false,
+            may_lose_metadata: false,
         };
         let mut text = scenario(self.cluster, content);
 
@@ -365,10 +391,6 @@ impl<'a> Play<'a> {
         let each = |action: &str| {
             brokers.clone().map(|broker| self.hit(broker.id, START_S, action, lasts)).collect()
         };
-        let emptied: String = brokers
-            .clone()
-            .filter_map(|broker| self.disk_wipe(broker.id, START_S, lasts))
-            .collect();
 
         match (self.incident.kind, zone) {
             (Kind::Split, Some(zone)) => {
@@ -384,7 +406,7 @@ impl<'a> Play<'a> {
                     self.outage_s
                 )
             }
-            (Kind::Zone, Some(zone)) => fault(START_S, "power-loss", &zone, lasts) + &emptied,
+            (Kind::Zone, Some(zone)) => fault(START_S, "power-loss", &zone, lasts),
             (_, Some(zone)) => fault(START_S, "isolate", &zone, lasts),
             (Kind::Disk, None) => each("disk-replace"),
             (Kind::Restart, None) => {
@@ -400,12 +422,9 @@ impl<'a> Play<'a> {
                 .map(|broker| self.hit(*broker, START_S, "power-loss", lasts))
                 .collect(),
             (Kind::LastReplica, None) => self.last_replica_faults(),
-            (Kind::AllPower, None) => {
-                ["brokers", "controllers"]
-                    .map(|all| fault(START_S, "power-loss", all, lasts))
-                    .concat()
-                    + &emptied
-            }
+            (Kind::AllPower, None) => ["brokers", "controllers"]
+                .map(|all| fault(START_S, "power-loss", all, lasts))
+                .concat(),
             (_, None) => each("power-loss"),
         }
     }
@@ -422,16 +441,6 @@ impl<'a> Play<'a> {
         }
 
         text + &self.hit(self.roles[0], START_S, "power-loss", self.outage_s)
-    }
-
-    /// The fault that empties the disk of a stopped broker, if its storage is ephemeral.
-    fn disk_wipe(&self, id: NodeId, stopped_at: u64, lasts: u64) -> Option<String> {
-        if !self.cluster.broker(id)?.is_ephemeral() {
-            return None;
-        }
-
-        let disk = format!("disk(broker({}))", number(self.cluster, id));
-        Some(fault(stopped_at + 10, "disk-replace", &disk, lasts - 10))
     }
 
     /// A fault of a broker, and of the controller in its process.
@@ -456,10 +465,6 @@ impl<'a> Play<'a> {
         if let Some(nth) = controller {
             text +=
                 &fault(at + after, action_too, &format!("controller({})", nth + 1), lasts - after);
-        }
-
-        if let Some(replacement) = self.disk_wipe(id, at, lasts) {
-            text += &replacement;
         }
         text
     }

@@ -64,3 +64,18 @@ fn malformed_bytes_in_a_listing_are_an_error_with_their_line() {
     let topics = [TOPICS.as_bytes(), b"# \xe9\n"].concat();
     assess(&[("topics.txt", &topics)], "topics.txt").says(2, &["line 3 is not UTF-8"]);
 }
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow without --release")]
+fn the_scenario_of_a_cluster_has_its_ephemeral_storage() {
+    let both = include_str!("../../fixtures/assess/ephemeral.yaml");
+    let only_zookeeper = both.replacen("type: ephemeral", "type: persistent-claim", 1);
+    for (resource, storage) in [
+        (both, "storage = \"ephemeral\"\n"),
+        (&only_zookeeper, "storage = { ephemeral = [\"controller(1)\", \"controller(2)\""),
+    ] {
+        let answer = assess(&[("kafka.yaml", resource.as_bytes())], "kafka.yaml");
+        let scenario = answer.file("cluster.toml").expect(&answer.text);
+        assert!(scenario.contains(storage), "{scenario}");
+    }
+}

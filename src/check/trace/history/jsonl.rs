@@ -95,7 +95,9 @@ pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryErr
                 OtherLine::Config(_) => {
                     bad.add(line, "the configuration is the first line, and only there".to_owned())
                 }
-                OtherLine::Neither => bad.add(line, reason),
+                OtherLine::Neither => {
+                    bad.add(line, wrong_layout(text).map_or(reason, str::to_owned))
+                }
             },
         }
     }
@@ -104,6 +106,18 @@ pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryErr
         return Err(HistoryError::Lines(bad));
     }
     Ok((config.unwrap_or_default(), events))
+}
+
+/// Recognizes a line of a file that is not JSON Lines. The parser's own message would send the
+/// reader elsewhere.
+fn wrong_layout(line: &str) -> Option<&'static str> {
+    if line.contains("}\r{") {
+        Some("its events end in a carriage return alone. Save the file with line feeds")
+    } else if !line.starts_with('{') || line == "{" {
+        Some("expected one whole JSON object in each line")
+    } else {
+        None
+    }
 }
 
 /// A line that is not a client's event.
@@ -206,7 +220,8 @@ mod tests {
     fn a_bad_line_is_named_with_its_number() {
         let good = r#"{"index":0,"process":0,"type":"ok","f":"crash"}"#;
         for (bad, word) in [
-            ("{", "EOF"),
+            ("{", "one whole JSON object"),
+            (r#"{"index":0"#, "EOF"),
             (r#"{"index":0,"process":0,"type":"maybe","f":"send"}"#, "maybe"),
             (r#"{"index":0,"process":0,"type":"ok","f":"fly"}"#, "fly"),
             (r#"{"index":0,"type":"ok","f":"send"}"#, "process"),

@@ -215,6 +215,8 @@ impl Verifier<'_> {
                     Stop::Killed
                 } else if self.replaces_disk(event) {
                     Stop::DiskReplaced
+                } else if self.is_ephemeral(event.machine) {
+                    Stop::EphemeralDisk
                 } else {
                     Stop::PowerLoss
                 };

@@ -117,7 +117,7 @@ impl Verifier<'_> {
         for (at, event) in self.trace.numbered() {
             if let TraceKind::Stopped { power_lost: true } = event.what {
                 let log = copies.logs.entry(event.machine).or_default();
-                log.lose_power(at, self.replaces_disk(event));
+                log.lose_power(at, self.replaces_disk(event) || self.is_ephemeral(event.machine));
             } else if event.what.partition() == Some(partition) {
                 copies.apply(at, event);
             }

@@ -102,6 +102,10 @@ impl<'a> Verifier<'a> {
         if members.is_empty() { None } else { Some(members) }
     }
 
+    fn is_ephemeral(&self, machine: Name) -> bool {
+        faultline_scenario::topology::ephemeral(self.variant).contains(machine.as_str())
+    }
+
     fn replaces_disk(&self, stop: &TraceEvent) -> bool {
         let fault = named_fault(stop).and_then(|fault| self.variant.faults.get(fault - 1));
         fault.is_some_and(|fault| {

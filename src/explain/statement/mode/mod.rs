@@ -125,7 +125,9 @@ modes! {
     }
     DiskLostItsData {
         scenario: "container-without-volume",
-        prevents: [ThreeReplicas, OneMachineAtATime, MinIsrTwo, ThreeReplicas + OneMachineAtATime],
+        prevents: [
+            Volumes, ThreeReplicas, OneMachineAtATime, MinIsrTwo, ThreeReplicas + OneMachineAtATime,
+        ],
         does_not: [FlushEachRecord],
         words: [
             "volume", "emptyDir", "ephemeral disk", "disk replaced", "fsync lies",
@@ -138,7 +140,7 @@ modes! {
     }
     ClusterMetadataLost {
         scenario: "only-controller-disk",
-        prevents: [ThreeControllers],
+        prevents: [Volumes, ThreeControllers],
         words: ["single controller", "topics gone", "__cluster_metadata", "KRaft", "data loss"],
     }
     OnlyOneCopy {

@@ -74,6 +74,7 @@ stopped = {$machine} {$how ->
     [killed] crashed
     [power-loss] lost power
     [disk-replaced] stopped and had its disk replaced
+    [ephemeral-disk] lost its ephemeral disk
    *[clean] shut down cleanly
     }{$at}{$fault ->
     [null] {""}
@@ -816,6 +817,7 @@ caveats =
     .stopped-at-once = These runs stop it as soon as the fault begins. In production, the harm lasts until somebody does.
     .offsets-in-transaction = The program must pass its offsets to sendOffsetsToTransaction().
     .existing-topic = Kafka uses that factor only when it creates the internal topic. An existing one needs a reassignment.
+    .mount-volume = Mount a volume for log.dirs. That empties a server once more, so change one at a time.
     .replica-cost = Each replica needs its own disk space and traffic.
     .still-repeats = In Kafka Connect, that is offset.flush.interval.ms. A crash still repeats the latest records.
     .stays-offline = A partition then stays offline until an in-sync replica returns.

@@ -71,6 +71,7 @@ stopped = {$at}{$machine} {$how ->
     [killed] 崩溃
     [power-loss] 断电
     [disk-replaced] 停机并更换了磁盘
+    [ephemeral-disk] 的临时磁盘被清空
    *[clean] 正常关闭
     }{$fault ->
     [null] {""}
@@ -743,6 +744,7 @@ caveats =
     .stopped-at-once = 这些运行在故障一开始就停止它。在生产环境中，损害会持续到有人这样做为止。
     .offsets-in-transaction = 程序必须把 offset 交给 sendOffsetsToTransaction()。
     .existing-topic = 这个副本数只在创建内部 Topic 时生效。如果它已经存在，需要做一次副本重分配。
+    .mount-volume = 为 log.dirs 挂载持久卷。这次变更还会清空一次数据，所以要逐台进行。
     .replica-cost = 每个副本都要占用磁盘和流量。
     .still-repeats = 在 Kafka Connect 中对应 offset.flush.interval.ms。崩溃后最近的消息仍会重复。
     .stays-offline = 分区会一直离线，直到 ISR 中的副本恢复。

@@ -149,6 +149,10 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
         RackAwareness => {
             Rows(vec![row(Cluster, "rack-aware", |it| when(!it.variant.cluster.rack_aware, true))])
         }
+        Volumes => Rows(vec![
+            row(Cluster, "storage", |it| when(!it.variant.cluster.ephemeral.is_empty(), "volume"))
+                .but("mount-volume"),
+        ]),
         SpareReplica => Rows(vec![
             row(Topic, "min.insync.replicas", |it| {
                 when(

@@ -39,6 +39,7 @@ pub enum Rank {
 const STRUCTURE: &[CandidateKind] = {
     use CandidateKind::*;
     &[
+        Volumes,
         ThreeReplicas,
         ThreeControllers,
         RackAwareness,

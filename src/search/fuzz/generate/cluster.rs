@@ -84,6 +84,7 @@ pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
                 event_cost: Duration::ZERO,
                 disk,
                 disk_bytes: None,
+                ephemeral: Vec::new(),
                 writeback,
                 rack_latency: hardware::RACK_LATENCY,
                 rack_aware: rack_aware || shape.racks.is_empty(),

@@ -14,7 +14,7 @@ use faultline_world::writeback::Writeback;
 use super::Search;
 
 const LEGAL: &str = "Kafka's default is legal";
-const PLAIN_HARDWARE: [fn(&mut Cluster); 10] = [
+const PLAIN_HARDWARE: [fn(&mut Cluster); 11] = [
     |cluster| {
         cluster.controllers = 1;
         cluster.observers = 0;
@@ -22,6 +22,7 @@ const PLAIN_HARDWARE: [fn(&mut Cluster); 10] = [
     },
     |cluster| cluster.is_combined = false,
     |cluster| cluster.disk_bytes = None,
+    |cluster| cluster.ephemeral.clear(),
     |cluster| cluster.log_dirs = vec!["data".to_owned()],
     |cluster| cluster.link = hardware::usual_link(),
     |cluster| cluster.disk = hardware::CLOUD,
