@@ -6,8 +6,9 @@ use std::fmt;
 use faultline_protocol::{BrokerId, Offset};
 use faultline_run_report::player::{Change, Naming, Removal, Scene};
 use faultline_scenario::{Comparison, parse_comparison};
-use faultline_timeline::scene::Message;
+use faultline_timeline::scene::{Departure, Message};
 use itertools::Itertools as _;
+use serde::Serialize;
 use toml_edit::{TableLike, Value};
 
 /// A number of a run, and what it must be.
@@ -87,8 +88,8 @@ pub struct Fates {
     late: BTreeSet<u64>,
     /// How long each acknowledgement has taken, in microseconds.
     waits: Vec<u64>,
-    /// A broker lost them with its memory, when the fault began.
-    pub wiped: BTreeSet<u64>,
+    /// The records that each broker lost with its memory, when the fault began.
+    pub wiped: BTreeMap<BrokerId, BTreeSet<u64>>,
     /// A broker that kept running had them when the fault began.
     elsewhere: BTreeSet<u64>,
     /// Their producer sent them more than once.
@@ -178,7 +179,8 @@ impl Fates {
         for (_, change) in changes {
             match change {
                 Change::Gone(broker, from, to, Removal::PowerLoss) => {
-                    self.wiped.extend(logs[broker].range(from..to).map(|(_, value)| value));
+                    let values = logs[broker].range(from..to).map(|(_, value)| value);
+                    self.wiped.entry(*broker).or_default().extend(values);
                 }
                 Change::Down(broker, _) => {
                     running.remove(broker);
@@ -204,6 +206,7 @@ impl Fates {
     pub fn records(&self, name: &str) -> Option<BTreeSet<u64>> {
         let stored = BTreeSet::from_iter(self.stored.keys().copied());
         let processed = BTreeSet::from_iter(self.processed.keys().copied());
+        let wiped = BTreeSet::from_iter(self.wiped.values().flatten().copied());
 
         Some(match name {
             "lost" => &self.promised - &stored,
@@ -213,9 +216,9 @@ impl Fates {
             "reprocessed" => repeated(&self.processed),
             "waiting" => self.waiting.clone(),
             "resent" => self.resent.clone(),
-            "wiped" => self.wiped.clone(),
+            "wiped" => wiped,
             "lost-late" => &self.records("lost")? & &self.late,
-            "lost-not-wiped" => &self.records("lost")? - &self.wiped,
+            "lost-not-wiped" => &self.records("lost")? - &wiped,
             "lost-elsewhere" => &self.records("lost")? & &self.elsewhere,
             _ => return None,
         })
@@ -235,6 +238,69 @@ impl Fates {
             None => Some(self.records(name)?.len().to_string()),
         }
     }
+}
+
+/// A message between the producer of a record and its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Passage {
+    Request,
+    Ack,
+    /// The leader sent it, and it never arrived.
+    LostAck,
+}
+
+/// The messages about each record whose acknowledgement was lost, in the order of time.
+pub fn lost_acks(scene: &Scene) -> Vec<(u64, Vec<Passage>)> {
+    let mut passages: BTreeMap<u64, Vec<(u64, Passage)>> = BTreeMap::new();
+    for (at, change) in &scene.changes {
+        if let Change::Acked(value) = change {
+            passages.entry(*value).or_default().push((*at, Passage::Ack));
+        }
+    }
+
+    for Departure { at, broker, message } in &scene.cast.departures {
+        let (passage, own) = match message {
+            Message::Produce(own) => (Passage::Request, own.clone()),
+            Message::Acknowledgement(offsets) => {
+                let offsets = (offsets.start.0..offsets.end.0).map(Offset);
+                let own = offsets.filter_map(|offset| record_at(scene, *broker, offset, *at));
+                (Passage::LostAck, own.collect())
+            }
+            Message::Fetched(_) => continue,
+        };
+        for value in own {
+            passages.entry(value).or_default().push((*at, passage));
+        }
+    }
+
+    let mut lost = Vec::new();
+    for (value, timed) in passages {
+        let mut all = Vec::new();
+        for (_, passage) in timed.into_iter().sorted_by_key(|&(at, it)| (at, it == Passage::Ack)) {
+            // The response that has just left is the one that arrives.
+            if passage == Passage::Ack {
+                all.pop_if(|last| *last == Passage::LostAck);
+            }
+            all.push(passage);
+        }
+        if all.contains(&Passage::LostAck) {
+            lost.push((value, all));
+        }
+    }
+    lost
+}
+
+/// The last record that a broker has got for an offset until some time.
+fn record_at(scene: &Scene, broker: BrokerId, offset: Offset, until: u64) -> Option<u64> {
+    let earlier = scene.changes.iter().rev().filter(|(at, _)| *at <= until);
+    let mut values = earlier.filter_map(|(_, change)| match change {
+        Change::Has(holder, first, _, values) if *holder == broker => {
+            values.get(usize::try_from(offset - *first).ok()?)
+        }
+        _ => None,
+    });
+    u64::try_from(*values.next()?).ok()
 }
 
 /// How often each value occurs.

@@ -3,15 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use faultline_protocol::BrokerId;
 use faultline_run_report::player::{Change, Scene, Stop, Tab, Texts};
 use faultline_run_report::{CheckedRun, value_text};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_runner::table::{self, Pool};
-use faultline_scenario::{Action, ProcessAction, Scenario, Target, When, with_overrides};
+use faultline_scenario::{
+    Action, NetworkAction, ProcessAction, Scenario, Target, When, with_overrides,
+};
 use faultline_timeline::progress::Progress;
 use serde::Serialize;
 
-use super::numbers::{Claim, Fates};
+use super::numbers::{Claim, Fates, Passage, lost_acks};
 use super::{Chapter, Positions, Strip};
 use crate::lesson::{LessonError, fill_in, placeholders, scene_of};
 
@@ -73,8 +76,11 @@ pub struct Position {
     pub repeated: usize,
     /// See [`Fates::later`].
     later: Vec<(u64, Option<u64>)>,
-    /// The records that the fault took from a broker's memory.
-    wiped: BTreeSet<u64>,
+    /// The records that the fault took from the memory of each broker.
+    pub wiped: BTreeMap<BrokerId, BTreeSet<u64>>,
+    /// See [`lost_acks`]. It is empty unless the handle's fault drops messages.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_acks: Vec<(u64, Vec<Passage>)>,
 }
 
 impl Position {
@@ -264,12 +270,15 @@ impl Chapter {
             }
             Ok(drawn)
         };
+        let action = &scenario.variants[variant].faults[self.handle.fault].action;
+        let drops_messages = matches!(action, Action::Network(NetworkAction::DropMessage { .. }));
         let position = Position {
             sentence: 0,
             missing: MISSING.into_iter().map(harmed).sum::<Result<_, _>>()?,
             repeated: REPEATED.into_iter().map(harmed).sum::<Result<_, _>>()?,
             later: fates.later(),
             wiped: fates.wiped.clone(),
+            lost_acks: if drops_messages { lost_acks(&scene) } else { Vec::new() },
         };
 
         let trace = outcome.all_events();
@@ -364,7 +373,9 @@ impl Chapter {
 /// The changes before a time, except those of consumers, whose numbers depend on the later run.
 fn cluster_changes(scene: &Scene, until: u64) -> impl Iterator<Item = &(u64, Change)> {
     let before = scene.changes.iter().take_while(move |(at, _)| *at < until);
-    before.filter(|(_, change)| !matches!(change, Change::Read(..) | Change::Commit(..)))
+    before.filter(|(_, change)| {
+        !matches!(change, Change::Read(..) | Change::Skipped(..) | Change::Commit(..))
+    })
 }
 
 /// The highest value that a number has in these runs. Only a run's own sentence can name records.

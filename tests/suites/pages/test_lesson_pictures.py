@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
-from program import COURSE
-from views import box, visit
+from program import CHAPTERS, COURSE
+from views import LAPTOP, SMALL_PHONE, box, visit
 
 
 def test_a_follower_may_not_know_what_is_committed(page, player, lessons):
@@ -121,3 +121,98 @@ def test_the_metadata_log_grows_only_with_a_majority(page, player, lessons):
 
     player.go(35)
     expect(log).to_contain_text("orders-0: leader 2")
+
+
+def records_in(page, machine, selector=""):
+    """The records in the box of a machine, each with its badge or its count."""
+    return page.locator(f'[data-machine="{machine}"] .c{selector}')
+
+
+def test_a_failover_shows_the_new_and_the_repeated_orders(page, player, lessons):
+    visit(page, lessons["14-mirror"])
+    player.step(times=5)
+
+    expect(player.text).to_contain_text("(×2)")
+    expect(records_in(page, "producer-1")).to_have_text([f"{name}✓" for name in "ABCDEFGH"])
+    expect(records_in(page, "producer-1", ".lost")).to_have_text(["E✓", "F✓"])
+    expect(records_in(page, "consumer-1")).to_have_text(["A×2", "B×2", "C×2", "D×2", *"EFGH"])
+
+
+def test_a_shop_that_has_crashed_is_drawn_so(page, player, lessons):
+    visit(page, lessons["18-transactions"])
+    shops = page.locator(".is-producer small")
+
+    player.go(2.2)
+    expect(shops.first).not_to_have_text("stopped")
+
+    player.go(4)
+    expect(shops).to_have_text(["stopped", ""])
+
+
+def test_the_lesson_on_rebalancing_explains_its_repeated_records(page, player, lessons):
+    visit(page, lessons["15-rebalance"])
+    player.tabs.nth(1).click()
+    player.go_to_end()
+
+    expect(page.locator(".numbers .is-reprocessed")).to_have_text("reprocessed offset 13–19")
+    expect(player.text).to_contain_text("processed 7 records again")
+
+
+def test_a_power_loss_wipes_only_the_copies_that_are_not_on_a_disk(page, course):
+    visit(page, f"{course}#6/1/37")
+    expect(page.locator(".verdict")).to_contain_text("Nothing is lost")
+
+    read_kept = "cells => cells.filter(cell => !('wiped' in cell.dataset)).map(c => c.dataset.value)"
+    kept = page.locator(".is-broker .c").evaluate_all(read_kept)
+    assert page.locator("[data-wiped]").count() > 0
+    assert len(set(kept)) == records_in(page, "producer-1").count()
+
+
+@pytest.mark.parametrize("chapter", [4, 5])
+def test_a_follower_beyond_its_limit_is_not_called_in_sync(page, course, chapter):
+    follower = page.locator('[data-machine="broker-2"] .name')
+
+    visit(page, f"{course}#{chapter}/1/41")
+    expect(follower).to_contain_text("in synclate 17 of 30 s")
+
+    visit(page, f"{course}#{chapter}/1/59")
+    expect(follower).to_contain_text("still in the ISRlate 35 s > 30 s")
+
+
+@pytest.mark.parametrize("strip", [1, 2])
+def test_a_lost_acknowledgement_is_drawn(page, course, strip):
+    messages = page.locator(".messages > span")
+
+    visit(page, f"{course}#7/{strip}/21")
+    expect(messages).to_have_text(["Dsent", "✓lost", "Dagain", "✓arrives"])
+
+    visit(page, f"{course}#7/{strip}/25")
+    expect(messages).to_have_count(0)
+
+
+def test_the_premise_of_a_chapter_stays_after_the_first_move(page, course):
+    visit(page, f"{course}#3/1")
+    page.keyboard.press("ArrowRight")
+
+    expect(page.locator(".task.solved")).to_be_visible()
+    for premise in ["cable is cut", "acks=0"]:
+        expect(page.locator(".narration")).to_contain_text(premise)
+
+
+@pytest.mark.parametrize("screen", [SMALL_PHONE, LAPTOP])
+@pytest.mark.parametrize("language", ["en", "zh"])
+def test_the_handle_keeps_its_height_during_a_drag(page, course, screen, language):
+    read_heights = """input => Array.from({ length: Number(input.max) + 1 }, (_, position) => {
+        input.value = position;
+        input.dispatchEvent(new Event('input'));
+        return document.querySelector('.handle').getBoundingClientRect().top + scrollY;
+    })"""
+
+    moves = {}
+    for chapter in range(1, len(CHAPTERS) + 1):
+        visit(page, f"{course}?lang={language}#{chapter}/1", **screen)
+        first = box(page.locator(".handle")).top
+        heights = [first, *page.locator(".rail input").evaluate(read_heights)]
+        moves[chapter] = round(max(heights) - min(heights))
+
+    assert max(moves.values()) <= 1, moves

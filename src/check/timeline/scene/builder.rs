@@ -12,7 +12,7 @@ use faultline_world::Time;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{Cast, Change, Reader, Scene, Source, Values, values};
+use super::{Cast, Change, Eligibility, Reader, Scene, Source, Values, values};
 use crate::Moment;
 use crate::logs::{self, Holdings, last_removal};
 
@@ -61,8 +61,8 @@ struct OpenTransaction {
 #[derive(Clone)]
 struct Shown {
     epochs: Vec<Option<LeaderEpoch>>,
-    high_watermark: i64,
-    flushed: i64,
+    high_watermark: Offset,
+    flushed: Offset,
 }
 
 impl<'a> SceneBuilder<'a> {
@@ -109,14 +109,17 @@ impl<'a> SceneBuilder<'a> {
         let to = self.to.0;
         let nothing = || Shown {
             epochs: vec![None; (to - from) as usize],
-            high_watermark: from,
-            flushed: from,
+            high_watermark: Offset::ZERO,
+            flushed: Offset::ZERO,
         };
         self.logs.entry(broker).or_insert_with(nothing)
     }
 
-    fn clamp(&self, offset: Offset) -> Offset {
-        offset.clamp(self.from, self.to)
+    /// Whether a position has another place in the picture than before. All positions before the
+    /// scene's offsets share one place, and so do all after them.
+    fn has_moved(&self, before: Option<Offset>, now: Offset) -> bool {
+        let place = |offset: Offset| offset.0.clamp(self.from.0 - 1, self.to.0 + 1);
+        before.map(place) != Some(place(now))
     }
 
     pub(super) fn step(&mut self, event: &TraceEvent) {
@@ -157,9 +160,9 @@ impl<'a> SceneBuilder<'a> {
             }
             TraceKind::Committed { partition, offset } if *partition == self.partition.name => {
                 let Some(reader) = self.reader(&event.machine) else { return };
-                let offset = self.clamp(Offset(*offset));
+                let offset = Offset(*offset);
                 let previous = self.committed.insert(reader, offset);
-                if previous != Some(offset) {
+                if self.has_moved(previous, offset) {
                     self.record(event.at, Change::Commit(reader, offset));
                 }
             }
@@ -182,7 +185,7 @@ impl<'a> SceneBuilder<'a> {
         *partition == *self.partition.name && self.wanted.contains(&value)
     }
 
-    fn reader(&self, machine: &str) -> Option<usize> {
+    pub(super) fn reader(&self, machine: &str) -> Option<usize> {
         self.readers.iter().position(|reader| reader.name == machine)
     }
 
@@ -222,10 +225,15 @@ impl<'a> SceneBuilder<'a> {
                     leader_epoch,
                     isr,
                     elr,
+                    unclean,
                     ..
                 }),
                 _,
             ) if partition == self.partition => {
+                if let Some(reason) = self.eligibility(*leader, isr, *unclean) {
+                    self.record(at, Change::Chosen(reason));
+                }
+
                 self.brokers.extend(replicas);
                 self.leader = *leader;
                 self.leader_epoch = *leader_epoch;
@@ -261,6 +269,32 @@ impl<'a> SceneBuilder<'a> {
         }
     }
 
+    /// Why the controller could choose `leader`, if that is new. A new partition needs no reason.
+    fn eligibility(
+        &self,
+        leader: BrokerId,
+        isr: &[BrokerId],
+        unclean: bool,
+    ) -> Option<Eligibility> {
+        let Some(Change::Roles(before, _, old_isr, old_elr)) = &self.roles else { return None };
+        if leader == BrokerId::NONE || leader == *before {
+            return None;
+        }
+
+        Some(if unclean {
+            Eligibility::WasBehind
+        } else if old_isr.contains(&leader) {
+            Eligibility::WasInSync
+        } else if old_elr.contains(&leader) {
+            Eligibility::WasEligible
+        } else if old_isr.is_empty() && isr == [leader] {
+            Eligibility::WasLast
+        } else {
+            // One change can add a replica to the ISR, complete a reassignment and elect it.
+            Eligibility::WasInSync
+        })
+    }
+
     fn observe_log(&mut self, at: Time, broker: BrokerId, event: &LogEvent) {
         match event {
             LogEvent::Appended { as_leader: true, batches, sequences, .. } => {
@@ -282,7 +316,7 @@ impl<'a> SceneBuilder<'a> {
     }
 
     /// The followed value that a leader wrote at each offset in each epoch, in the order of time.
-    fn places(&self) -> IndexMap<(Offset, LeaderEpoch), u64, FxBuildHasher> {
+    pub(super) fn places(&self) -> IndexMap<(Offset, LeaderEpoch), u64, FxBuildHasher> {
         let mut places = IndexMap::default();
         for step in self.run.timeline.steps(self.partition.name) {
             let logs::Change::Appended(batch) = step.change else { continue };
@@ -357,25 +391,26 @@ impl<'a> SceneBuilder<'a> {
     pub(super) fn settle(&mut self, event: &TraceEvent) {
         if let Some(broker) = broker_of(&event.machine).filter(|it| self.logs.contains_key(it)) {
             let Shown { ref epochs, flushed, .. } = self.logs[&broker];
-            let log_end = || {
-                self.from + epochs.iter().rposition(Option::is_some).map_or(0, |at| at + 1) as i64
-            };
             let now = match &event.what {
-                // The records that survive a power loss were on the disk.
-                TraceKind::Stopped { power_lost: true } => log_end(),
+                // The records that survive a power loss were on the disk. If none of the scene's
+                // does, it says nothing about the earlier ones.
+                TraceKind::Stopped { power_lost: true } => {
+                    let last = epochs.iter().rposition(Option::is_some);
+                    last.map_or(Offset::ZERO, |slot| self.from + slot as i64 + 1)
+                }
                 TraceKind::Observed(Observation::Log(of, change)) if of == self.partition => {
                     match *change {
-                        LogEvent::Flushed { offset } => self.clamp(offset).max(Offset(flushed)),
+                        LogEvent::Flushed { offset } => offset.max(flushed),
                         LogEvent::Truncated { to, .. } | LogEvent::Loaded { log_end: to, .. } => {
-                            self.clamp(to).min(Offset(flushed))
+                            to.min(flushed)
                         }
-                        _ => Offset(flushed),
+                        _ => flushed,
                     }
                 }
-                _ => Offset(flushed),
+                _ => flushed,
             };
-            if now.0 != flushed {
-                self.shown(broker).flushed = now.0;
+            self.shown(broker).flushed = now;
+            if self.has_moved(Some(flushed), now) {
                 self.record(event.at, Change::Disk(broker, now));
             }
         }
@@ -414,10 +449,12 @@ impl<'a> SceneBuilder<'a> {
         }
         let Some(leader) = self.logs.get(&self.leader) else { return };
 
-        // The scene does not know the records before its first one, so those count as held.
-        let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
-            *offset < self.from
-                || leader.epochs.get((*offset - self.from) as usize) == Some(&Some(*epoch))
+        let holds = |&(offset, epoch): &(Offset, LeaderEpoch)| {
+            let own = self.holdings.at(offset).filter(|(written_in, _)| *written_in == epoch);
+            own.flat_map(|(_, copies)| copies).any(|copy| {
+                let is_gone = copy.lost.is_some_and(|lost| lost.at <= at);
+                copy.broker == self.leader && copy.gained.at <= at && !is_gone
+            })
         };
         let open = self
             .transactional
@@ -428,19 +465,16 @@ impl<'a> SceneBuilder<'a> {
             .map(|(offset, _)| offset)
             .min();
 
-        let high_watermark = Offset(leader.high_watermark);
-        let stable = open.map_or(high_watermark, |open| self.clamp(open).min(high_watermark));
-        if self.stable != Some(stable) {
+        let stable = open.map_or(leader.high_watermark, |open| open.min(leader.high_watermark));
+        if self.has_moved(self.stable, stable) {
             self.stable = Some(stable);
             self.record(at, Change::Stable(stable));
         }
     }
 
     fn record_high_watermark(&mut self, at: Time, broker: BrokerId, offset: Offset) {
-        let offset = self.clamp(offset);
-        let shown = self.shown(broker);
-        if shown.high_watermark != offset.0 {
-            shown.high_watermark = offset.0;
+        let before = std::mem::replace(&mut self.shown(broker).high_watermark, offset);
+        if self.has_moved(Some(before), offset) {
             self.record(at, Change::Hw(broker, offset));
         }
     }
@@ -479,22 +513,20 @@ impl<'a> SceneBuilder<'a> {
     pub(super) fn finish(mut self, log_end: Offset) -> Scene {
         self.changes.sort_by_key(|(at, _)| *at);
 
-        // Consumers that read none of these records are not shown, so the others are renumbered.
+        // Consumers that meet none of these records are not shown, so the others are renumbered.
         let mut reads = BTreeSet::new();
         for (_, change) in &self.changes {
-            if let Change::Read(reader, ..) = change {
+            if let Change::Read(reader, ..) | Change::Skipped(reader, ..) = change {
                 reads.insert(*reader);
             }
         }
-        self.changes.retain_mut(|(_, change)| match change {
-            Change::Read(reader, ..) | Change::Commit(reader, _) => {
-                let Some(renumbered) = reads.iter().position(|other| other == reader) else {
-                    return false;
-                };
-                *reader = renumbered;
-                true
-            }
-            _ => true,
+        self.changes.retain_mut(|(_, change)| {
+            let Some(reader) = change.reader_mut() else { return true };
+            let Some(renumbered) = reads.iter().position(|other| other == reader) else {
+                return false;
+            };
+            *reader = renumbered;
+            true
         });
 
         let end = self.micros(self.run.period.end);
@@ -521,12 +553,16 @@ impl<'a> SceneBuilder<'a> {
     }
 }
 
-/// Removes each role change that another one follows within `micros`.
+/// Removes each role change that another one follows within `micros`, with its reason.
 fn thin_out(changes: &mut Vec<(u64, Change)>, micros: u64) {
     let mut next = u64::MAX;
     changes.reverse();
     changes.retain(|(at, change)| {
-        let is_kept = !matches!(change, Change::Roles(..)) || next - at > micros;
+        let is_kept = match change {
+            Change::Roles(..) => next - at > micros,
+            Change::Chosen(_) => next == *at,
+            _ => true,
+        };
         if is_kept && matches!(change, Change::Roles(..)) {
             next = *at;
         }

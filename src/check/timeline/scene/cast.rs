@@ -7,12 +7,15 @@ use std::ops::Range;
 use faultline_protocol::observe::{Observation, QuorumEvent, ResponseEvent};
 use faultline_protocol::{BrokerId, Offset};
 use faultline_scenario::{Fault, Side};
-use faultline_trace::{MirrorEvent, TraceEvent, TraceKind, broker_of, is_controller};
+use faultline_trace::{
+    MirrorEvent, OperationError, TraceEvent, TraceKind, broker_of, is_controller,
+};
 use faultline_world::Time;
 
-use super::Change;
 use super::builder::SceneBuilder;
+use super::{Change, Track};
 use crate::Metric;
+use crate::groups::GroupRecord;
 
 /// The most records that are shown of those that producers send after a failover.
 const REDIRECTED_MAX: usize = 8;
@@ -24,10 +27,13 @@ pub struct Cast {
     pub producers: Vec<String>,
     pub consumers: Vec<super::Reader>,
     pub controllers: BTreeSet<String>,
-    /// The producer of each record.
-    pub senders: BTreeMap<u64, String>,
+    /// The producer of each record. After a rebalance, another member of a group may send the same
+    /// output again.
+    pub senders: BTreeMap<u64, Track<String>>,
     /// The requests and responses about the records, in the order in which they were sent.
     pub departures: Vec<Departure>,
+    /// The records that groups have skipped, in all partitions.
+    pub skipped: Vec<GroupRecord>,
     /// The faults that began, with the machines that their targets meant.
     pub faults: BTreeMap<usize, Fault>,
     /// The rack of each machine that has one.
@@ -55,6 +61,11 @@ pub enum Message {
 }
 
 impl Cast {
+    /// The clients that send any of the records.
+    pub fn all_senders(&self) -> BTreeSet<&String> {
+        self.senders.values().flat_map(|track| &track.0).map(|(_, name)| name).collect()
+    }
+
     /// Adds the cast of another partition.
     pub(super) fn join(&mut self, other: &Cast) {
         self.senders.extend(other.senders.clone());
@@ -67,6 +78,7 @@ impl SceneBuilder<'_> {
     /// Records the stops and restarts of machines other than brokers, and the messages of clients.
     pub(super) fn record_cast(&mut self) {
         let mut stopped = BTreeSet::new();
+        let mut exited = BTreeSet::new();
         for event in self.run.trace {
             let machine = event.machine.as_str();
             if is_controller(machine) && !self.cast.controllers.contains(machine) {
@@ -75,14 +87,26 @@ impl SceneBuilder<'_> {
 
             match &event.what {
                 TraceKind::Sent { partition, value } if self.is_followed(partition, *value) => {
-                    self.cast.senders.insert(*value, machine.to_owned());
+                    self.note_sender(event.at, *value, machine.to_owned());
                 }
                 TraceKind::Stopped { power_lost } if broker_of(machine).is_none() => {
                     stopped.insert(machine);
+                    exited.remove(machine);
                     self.record(event.at, Change::Halted(machine.to_owned(), *power_lost));
                 }
                 TraceKind::Started if stopped.contains(machine) => {
                     stopped.remove(machine);
+                    self.record(event.at, Change::Restarted(machine.to_owned()));
+                }
+                // A program that ends within a transaction leaves only these failures in a trace.
+                TraceKind::Failed { error: OperationError::Abandoned, .. }
+                    if !stopped.contains(machine) && !exited.contains(machine) =>
+                {
+                    exited.insert(machine);
+                    self.record(event.at, Change::Halted(machine.to_owned(), false));
+                }
+                TraceKind::Process { .. } if exited.contains(machine) => {
+                    exited.remove(machine);
                     self.record(event.at, Change::Restarted(machine.to_owned()));
                 }
                 _ => {
@@ -92,6 +116,11 @@ impl SceneBuilder<'_> {
                 }
             }
         }
+    }
+
+    fn note_sender(&mut self, at: Time, value: u64, machine: String) {
+        let at = self.micros(at);
+        self.cast.senders.entry(value).or_default().set(at, machine);
     }
 
     /// Records which of the cast's controllers is active, if there are several.
@@ -184,7 +213,7 @@ impl SceneBuilder<'_> {
                     if copy == own && shows_end && redirected.len() < REDIRECTED_MAX =>
                 {
                     redirected.insert(value);
-                    self.cast.senders.insert(value, client());
+                    self.note_sender(event.at, value, client());
                     self.record(event.at, Change::Redirected(value));
                 }
                 _ => {}

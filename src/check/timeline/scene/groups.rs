@@ -51,14 +51,13 @@ pub struct PartitionView {
     pub marks: Vec<Mark>,
 }
 
-/// Neighbouring records with the same harm. It hits the first at `from`, and the last at `until`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+/// Neighbouring records with the same harm.
+#[derive(Clone, Debug, Serialize)]
 pub struct Mark {
     pub harm: MarkedHarm,
     pub first: i64,
-    pub last: i64,
-    pub from: u64,
-    pub until: u64,
+    /// The last one that the harm has hit so far.
+    pub last: Track<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -123,7 +122,8 @@ impl Timeline {
 impl Scene {
     /// Adds the views of the groups that read the topic of `own`. The trace must have the events of
     /// the [viewed partitions](Timeline::viewed_partitions).
-    pub fn add_groups(&mut self, run: &Source<'_>, own: TopicPartition, skipped: &[GroupRecord]) {
+    pub fn add_groups(&mut self, run: &Source<'_>, own: TopicPartition) {
+        let skipped = &self.cast.skipped;
         let timeline = run.timeline;
         let shown = timeline.viewed_partitions(own);
         let all = timeline.partitions_like(own);
@@ -186,6 +186,9 @@ impl Scene {
             for track in [&mut partition.end, &mut partition.position, &mut partition.committed] {
                 track.thin(&times);
             }
+            for mark in &mut partition.marks {
+                mark.last.thin(&times);
+            }
         }
     }
 }
@@ -194,12 +197,13 @@ impl Scene {
 fn marks(records: Vec<(MarkedHarm, i64, u64)>) -> Vec<Mark> {
     let mut marks = Vec::<Mark>::new();
     for (harm, offset, at) in records.into_iter().sorted() {
+        let continues = |mark: &Mark| {
+            let is_next = |&(until, last): &(u64, i64)| last + 1 == offset && until <= at;
+            mark.harm == harm && mark.last.0.last().is_some_and(is_next)
+        };
         match marks.last_mut() {
-            Some(mark) if mark.harm == harm && mark.last + 1 == offset && mark.until <= at => {
-                mark.last = offset;
-                mark.until = at;
-            }
-            _ => marks.push(Mark { harm, first: offset, last: offset, from: at, until: at }),
+            Some(mark) if continues(mark) => mark.last.set(at, offset),
+            _ => marks.push(Mark { harm, first: offset, last: Track(vec![(at, offset)]) }),
         }
     }
     marks.truncate(MARKS_MAX);

@@ -6,6 +6,7 @@
 
 mod builder;
 mod cast;
+mod fates;
 mod groups;
 mod metadata;
 
@@ -26,6 +27,7 @@ use self::builder::SceneBuilder;
 pub use self::cast::{Cast, Departure, Message};
 pub use self::groups::{GroupView, MarkedHarm, Track};
 use crate::Timeline;
+use crate::groups::GroupRecord;
 use crate::logs::Removal;
 
 /// Offsets that fit into a row beside each other on a laptop.
@@ -108,6 +110,9 @@ pub type Spans = BTreeMap<&'static str, Vec<Span>>;
 
 /// A visible change. A record is named by its value, which is its number within the partition. The
 /// fields are serialised by position to keep pages small, and `FIELDS` in `js/data.js` names them.
+///
+/// Every offset is the real one. A high watermark, or a similar position, is recorded whenever it
+/// moves among the offsets of the scene, enters them or leaves them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Change {
@@ -128,12 +133,16 @@ pub enum Change {
     Lost(u64, Removal),
     /// A lost record was written again.
     Back(u64),
+    /// The record has left a producer with acks=0, and no leader ever appends it.
+    Unwritten(u64),
     /// The broker's view of the high watermark.
     Hw(BrokerId, Offset),
     /// The records below this offset are on the broker's disk.
     Disk(BrokerId, Offset),
     /// The controller's view: the leader (-1 for none), the leader epoch, the ISR and the ELR.
     Roles(BrokerId, LeaderEpoch, Vec<BrokerId>, Vec<BrokerId>),
+    /// The reason for which the leader of the next [`Change::Roles`] could be elected.
+    Chosen(Eligibility),
     /// The broker believes that it leads in this epoch.
     Leads(BrokerId, LeaderEpoch),
     Follows(BrokerId, BrokerId),
@@ -145,6 +154,8 @@ pub enum Change {
     Healed(usize),
     /// Reader number `.0` read, or processed, these values from this offset on.
     Read(usize, Offset, Vec<i64>),
+    /// The reader has moved past the record at this offset, which its group never processes.
+    Skipped(usize, Offset, i64),
     /// The reader's group continues here.
     Commit(usize, Offset),
     /// These records were written in a transaction that is open.
@@ -179,7 +190,29 @@ pub enum Change {
     Owns(Name, Vec<Name>),
 }
 
+/// Why a broker could become the leader (`PartitionChangeBuilder.electAnyLeader`). `words.*.json` of
+/// the player has a text under each name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Eligibility {
+    WasInSync,
+    WasEligible,
+    WasLast,
+    /// The election was unclean.
+    WasBehind,
+}
+
 impl Change {
+    /// The index of the reader whose change it is.
+    fn reader_mut(&mut self) -> Option<&mut usize> {
+        match self {
+            Change::Read(reader, ..) | Change::Skipped(reader, ..) | Change::Commit(reader, _) => {
+                Some(reader)
+            }
+            _ => None,
+        }
+    }
+
     /// Takes over a change of the next offsets in the same log, and returns whether it was one.
     fn absorb(&mut self, next: &Change) -> bool {
         match (self, next) {
@@ -210,12 +243,18 @@ pub struct Source<'a> {
 }
 
 impl Scene {
-    /// `readers` are all consumers of the run.
-    pub fn of(run: &Source<'_>, readers: Vec<Reader>, focus: &Focus) -> Scene {
+    /// `readers` are all consumers of the run, and `skipped` has all records that groups skipped.
+    pub fn of(
+        run: &Source<'_>,
+        readers: Vec<Reader>,
+        skipped: Vec<GroupRecord>,
+        focus: &Focus,
+    ) -> Scene {
         let (from, to, log_end) = offsets(run.trace, focus);
         let mut builder = SceneBuilder::new(run, &focus.partition, from, to);
         builder.wanted = wanted(run.trace, &focus.partition, &builder.values, from, to);
         builder.readers = readers;
+        builder.cast.skipped = skipped;
 
         let mut of_copies = builder.changes_of_copies().into_iter().peekable();
         for (number, event) in run.trace.numbered() {
@@ -227,6 +266,8 @@ impl Scene {
         }
 
         builder.record_polls(run.history);
+        builder.record_skipped();
+        builder.record_unwritten();
         builder.record_cast();
         builder.record_quorum();
         builder.record_mirror(to >= log_end);
@@ -251,17 +292,20 @@ impl Scene {
             }
 
             for (at, mut change) in scene.changes.iter().cloned() {
-                match &mut change {
-                    Change::Roles(..) | Change::Hw(..) | Change::Disk(..) => continue,
-                    Change::Read(reader, ..) | Change::Commit(reader, _) => {
-                        *reader += topic.readers.len()
-                    }
-                    _ => {}
+                if matches!(
+                    change,
+                    Change::Roles(..) | Change::Chosen(_) | Change::Hw(..) | Change::Disk(..)
+                ) {
+                    continue;
+                }
+                if let Some(reader) = change.reader_mut() {
+                    *reader += topic.readers.len();
                 }
                 topic.changes.push((at, change));
             }
 
             topic.to = topic.to.max(scene.to);
+            topic.log_end = topic.log_end.max(scene.log_end);
             topic.cast.join(&scene.cast);
             topic.brokers.push(broker);
             topic.partitions.push(scene.partition.clone());

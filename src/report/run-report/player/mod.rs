@@ -9,6 +9,7 @@ pub mod map;
 mod scene_tests;
 mod terms;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 pub use animation::{Naming, animation};
@@ -31,7 +32,7 @@ use crate::{CheckedRun, Language, Settings, modules, script};
 
 /// The modules that draw the picture of one moment.
 pub const PICTURE_MODULES: &[(&str, &str)] =
-    modules!("js": data words run state view terms lane rows details wires map groups board);
+    modules!("js": data words run state view terms lane wires map rows details groups board);
 
 /// The modules that play a run, and tell about it.
 const PLAYING_MODULES: &[(&str, &str)] = modules!(
@@ -71,7 +72,11 @@ pub fn scene(settings: &Settings, outcome: &RunOutcome, trace: &Trace, focus: &F
         broker: None,
     });
 
-    let mut scene = Scene::of(&run, readers.clone().collect(), focus);
+    let superseded = LazyCell::new(|| Superseded::of(&outcome.state, &outcome.history));
+    let skipped =
+        outcome.timeline.skipped(|partition, offset| superseded.is_replaced(partition, offset));
+
+    let mut scene = Scene::of(&run, readers.clone().collect(), skipped, focus);
     scene.cast.faults = outcome.pinned.clone();
     scene.cast.racks = settings.racks.clone();
     scene.cast.replica_lag_max_ms = settings.replica_lag_time_max_ms;
@@ -94,12 +99,7 @@ pub fn add_groups(scene: &mut Scene, outcome: &RunOutcome, trace: &Trace, stops:
 
     let period = outcome.started_at..outcome.ended_at;
     let run = Source { trace, timeline, history: &outcome.history, period };
-    let superseded = Superseded::of(&outcome.state, &outcome.history);
-    scene.add_groups(
-        &run,
-        own,
-        &timeline.skipped(|partition, offset| superseded.is_replaced(partition, offset)),
-    );
+    scene.add_groups(&run, own);
     scene.thin_groups(stops.iter().map(|stop| stop.at));
 }
 
@@ -188,7 +188,7 @@ fn with_map<S: serde::Serializer>(scene: &Scene, serializer: S) -> Result<S::Ok,
 /// The record that the stops of a tab describe.
 #[derive(Clone, Debug, Serialize)]
 pub struct About {
-    /// The title of its account, for example `the first lost record`.
+    /// The title of its account, for example `a lost record`.
     pub title: Texts,
     pub value: u64,
     /// The first and the last offset of each range of records with the same fate.
@@ -238,6 +238,13 @@ impl PlayerExplanation {
                     .paragraph(events.iter().map(|(_, event)| language.entry(event)).chain(rest))
             });
             shown.stops.push(Stop { at: events[0].0 / 1000, say, ask: None, rows: None });
+        }
+
+        if let Some(stop) = shown.stops.get_mut(shown.decisive) {
+            stop.say = in_all_languages(|language| {
+                let whole = Worded::new(explanation, language).same_harm();
+                language.paragraph([stop.say[language.code()].clone()].into_iter().chain(whole))
+            });
         }
         shown
     }

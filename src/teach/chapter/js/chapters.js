@@ -9,7 +9,8 @@ import { embedded } from '../../../report/run-report/script/dom.js';
  * @property {number} missing
  * @property {number} repeated
  * @property {[value: number, times: number | null][]} later
- * @property {number[]} wiped
+ * @property {Record<number, number[] | undefined>} wiped By broker.
+ * @property {[value: number, passages: ('request' | 'ack' | 'lostack')[]][]} [lost_acks]
  */
 
 /**

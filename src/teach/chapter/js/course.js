@@ -9,9 +9,9 @@ import { drawNarration } from './narration.js';
 import { drawStrips, input, rail } from './strips.js';
 /** @import { Stage } from './chapters.js' */
 
-/** @param {boolean} isNew Whether the strip or the language has changed. */
+/** @param {boolean} isNew Whether the strip, the language or the width has changed. */
 function draw(isNew) {
-  drawNarration();
+  drawNarration(isNew);
   drawScene(isNew);
   drawStrips();
   if (!isNew) return;
@@ -83,6 +83,12 @@ const links = chapters.map((chapter, index) => {
 });
 if (links.length > 1) find('.chapters', HTMLElement).append(...links);
 
+// A phone also fires this event when it hides its address bar.
+let drawnWidth = innerWidth;
+addEventListener('resize', () => {
+  if (innerWidth !== drawnWidth) draw(true);
+  drawnWidth = innerWidth;
+});
 addEventListener('hashchange', () => {
   readAddress();
   draw(true);

@@ -28,8 +28,33 @@ function write(selector, texts) {
   colourNames(element);
 }
 
-export function drawNarration() {
+/**
+ * Gives an element the height of its tallest content, so that the handle below it stays in its place during a drag.
+ * @template Content
+ * @param {HTMLElement} element
+ * @param {Content[]} contents
+ * @param {(content: Content) => void} draw
+ */
+export function reserveRoom(element, contents, draw) {
+  element.style.minHeight = '';
+  const heights = contents.map(content => {
+    draw(content);
+    return parseFloat(getComputedStyle(element).height);
+  });
+  if (heights.length) element.style.minHeight = `${Math.max(...heights)}px`;
+}
+
+/** @param {string} selector @param {Texts[]} all */
+const reserveForTexts = (selector, all) => reserveRoom(find(selector, HTMLElement), all, texts => write(selector, texts));
+
+/** @param {boolean} isNew Whether the strip, the language or the width has changed. */
+export function drawNarration(isNew) {
   const { stage, position, hasMoved } = reader;
+  if (isNew) {
+    reserveForTexts('.narration .task', [stage.task, stage.then]);
+    reserveForTexts('.verdict', stage.sentences);
+  }
+
   const number = chapters.indexOf(stage.chapter);
   const solved = isSolved(stage);
 

@@ -2,10 +2,11 @@
 import { buildBoard, drawBoard, fitCells } from '../../../report/run-report/player/js/board.js';
 import { buildMap, drawMap, drawWires } from '../../../report/run-report/player/js/map.js';
 import { stateAt } from '../../../report/run-report/player/js/state.js';
-import { $, view } from '../../../report/run-report/player/js/view.js';
+import { $, root, view } from '../../../report/run-report/player/js/view.js';
 import { localized, recordName } from '../../../report/run-report/player/js/words.js';
 import { findAll, make } from '../../../report/run-report/script/dom.js';
 import { stages, word } from './chapters.js';
+import { reserveRoom } from './narration.js';
 import { reader } from './reader.js';
 /** @import { Position } from './chapters.js' */
 
@@ -16,9 +17,17 @@ stages.forEach((stage, index) => {
   for (const run of view.runs.slice(stage.tab, stages[index + 1]?.tab)) run.stops[0].say = { en: told };
 });
 
-/** @param {boolean} isNew Whether the strip or the language has changed. */
+/** @param {boolean} isNew Whether the strip, the language or the width has changed. */
 export function drawScene(isNew) {
-  const { stage, position, hasMoved } = reader;
+  const { chapter, positions } = reader.stage;
+  // Each value of a setting has a picture of its own.
+  if (isNew) reserveRoom(root, chapter.is_time ? [] : [...positions.keys()], position => drawPosition(position, true));
+  drawPosition(reader.position, isNew);
+}
+
+/** @param {number} position @param {boolean} isNew */
+function drawPosition(position, isNew) {
+  const { stage, hasMoved } = reader;
   const { is_time } = stage.chapter;
   const tab = is_time ? stage.tab : stage.tab + position;
   const needsBuild = isNew || tab !== view.tab;
@@ -36,6 +45,7 @@ export function drawScene(isNew) {
   const run = hasMoved ? stage.positions[position] : null;
   for (const mark of findAll('.player :is(.struck, .later)')) mark.remove();
   markFault(run);
+  if (stage.positions.some(({ lost_acks }) => lost_acks)) $('.board').append(lineRow(run));
   $('.board').append(laterRow(run));
   drawWires();
 }
@@ -46,11 +56,11 @@ function markFault(run) {
   const missing = run?.later.flatMap(([value, times]) => (times === 0 ? value : [])) ?? [];
   for (const cell of findAll('.player .c')) {
     const value = Number(cell.dataset.value);
-    const isHit = hit.includes(cell.closest('.node')?.getAttribute('data-machine') ?? '');
+    const broker = cell.closest('.node')?.getAttribute('data-machine')?.match(/^broker-(\d+)$/)?.[1];
     // The producer knows nothing of what a consumer skips.
     const isLost = missing.includes(value) && !reader.stage.chapter.has_group && cell.matches('.r');
     cell.toggleAttribute('data-lost', isLost);
-    cell.toggleAttribute('data-wiped', isHit && run?.wiped.includes(value) === true);
+    cell.toggleAttribute('data-wiped', run?.wiped[Number(broker)]?.includes(value) === true);
   }
 
   for (const node of findAll('.player .node')) {
@@ -60,11 +70,21 @@ function markFault(run) {
   }
 }
 
+/** The requests and responses of the records whose acknowledgement is lost. @param {Position | null} run */
+function lineRow(run) {
+  const lane = make('div', 'lane messages');
+  for (const [value, passages] of run?.lost_acks ?? []) {
+    passages.forEach((passage, i) => {
+      const message = lane.appendChild(make('span', `is-${passage}`));
+      const symbol = passage === 'request' ? make('span', 'c e0', recordName(value)) : make('b', '', '✓');
+      message.append(symbol, word(passage === 'request' && i > 0 ? 'again' : passage));
+    });
+  }
+  return rowBelow(word('line'), '', lane);
+}
+
 /** The records at the end of the run, in the order in which they were sent. @param {Position | null} run */
 function laterRow(run) {
-  const name = make('div', 'name');
-  name.append(make('b', '', word('later')), make('small', '', word(reader.stage.chapter.has_group ? 'processed' : 'stored')));
-
   const lane = make('div', 'lane');
   for (const [value, times] of run?.later ?? []) {
     const cell = lane.appendChild(make('span', times ? 'c e0' : 'c hole', recordName(value)));
@@ -77,6 +97,13 @@ function laterRow(run) {
   }
 
   if (!run) lane.append('?');
+  return rowBelow(word('later'), word(reader.stage.chapter.has_group ? 'processed' : 'stored'), lane);
+}
+
+/** A row below the machines. @param {string} title @param {string} note @param {HTMLElement} lane */
+function rowBelow(title, note, lane) {
+  const name = make('div', 'name');
+  name.append(make('b', '', title), make('small', '', note));
 
   const row = make('div', 'later');
   // The sentence below says the same.

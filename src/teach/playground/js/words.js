@@ -11,4 +11,4 @@ export const say = (key, ...values) =>
   PHRASES[key][Number(language() === 'zh')].replace(/\{(\d)\}/g, (_, n) => String(values[n]));
 
 /** @param {number} micros */
-export const seconds = micros => say('seconds', (micros / 1e6).toFixed(3));
+export const seconds = micros => say('seconds', (Math.floor(micros / 1000) / 1000).toFixed(3));

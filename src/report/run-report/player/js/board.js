@@ -1,11 +1,11 @@
-// The board has a row for the producer, each broker and each consumer. This module lays it out and scrolls it. In a
+// The board has a row for each producer, broker and consumer. This module lays it out and scrolls it. In a
 // lesson, the board contains the map, and each row is inside its machine.
 import { findAll, make } from '../../script/dom.js';
 import { data } from './data.js';
 import { DETAILS, drawDetail } from './details.js';
-import { offsets } from './groups.js';
+import { someRanges } from './groups.js';
 import { Lane } from './lane.js';
-import { nodeNamed } from './map.js';
+import { drawnNode, nodeNamed } from './map.js';
 import { brokerBars, brokerRow, producerRow, readerBars, readerRow } from './rows.js';
 import { range } from './run.js';
 import { isTaught, labelWithTerm } from './terms.js';
@@ -14,7 +14,7 @@ import { recordName, t } from './words.js';
 /** @import { State } from './state.js' */
 
 const board = $('.board');
-/** @type {{ producer: Lane, brokers: Lane[], details: Map<string, Lane>, readers: Lane[] }} */
+/** The producers are named by their nodes on the map. @type {{ producers: Map<number, Lane>, brokers: Lane[], details: Map<string, Lane>, readers: Lane[] }} */
 let lanes;
 // The length of the longest number in a cell.
 let digits = 1;
@@ -26,23 +26,24 @@ const isNarrow = () => innerWidth <= 640;
 
 /** @param {number} [columnsMin] */
 export function buildBoard(columnsMin = 0) {
-  const { partition, from, to, log_end, about, changes, brokers, readers, partitions, details = [] } = view.run;
+  const { partition, from, to, log_end, about, map, brokers, readers, partitions, details = [] } = view.run;
   board.setAttribute('aria-label', t('board', partition, from, to - 1));
   const title = [partitions ? t('logs') : t('board', partition, from, to - 1)];
   if (!partitions && (from > 0 || to < log_end)) title.push(t('part', log_end - 1));
-  const harmed = about?.offsets.map(([first, last]) => offsets(first, last)).join(', ');
+  const harmed = someRanges(about?.offsets ?? []);
   if (harmed) title.push(t('harmed', harmed));
   $('.closeup h3').textContent = title.join(' · ');
-  const names = changes.flatMap(change => (change.kind === 'sent' ? recordName(change.value) : []));
+  const senders = map.nodes.filter(({ kind, slots }) => kind === 'producer' && slots.length);
+  const names = senders.flatMap(({ slots }) => slots.map(([[, [value]]]) => recordName(value)));
   digits = Math.max(String(to).length, ...names.map(name => name.length));
-  // The board of a lesson does not scroll, and its producer can have more records than any log.
-  columns = Math.max(to - from, data.lesson ? names.length : 0, columnsMin);
+  // The board of a lesson does not scroll, and a producer can have more records than any log.
+  columns = Math.max(to - from, ...(data.lesson ? senders.map(({ slots }) => slots.length) : []), columnsMin);
   board.style.setProperty('--n', String(columns));
   board.classList.toggle('long', digits > 3);
   // A cell of a report also needs room for its offset, after an @.
   if (!data.lesson) digits = Math.max(digits, `@${to}`.length);
   lanes = {
-    producer: new Lane('sends'),
+    producers: new Map(senders.map(node => [map.nodes.indexOf(node), new Lane('sends')])),
     brokers: brokers.map(() => new Lane('')),
     details: new Map(details.filter(name => name in DETAILS).map(name => [name, new Lane('detail')])),
     readers: readers.map(() => new Lane(partitions ? 'reader part' : 'reader')),
@@ -53,9 +54,8 @@ export function buildBoard(columnsMin = 0) {
 }
 
 function putRowsIntoMachines() {
-  const { brokers, readers, map } = view.run;
-  const producer = map.nodes.find(node => node.kind === 'producer');
-  if (producer) nodeNamed(producer.name).append(lanes.producer.row);
+  const { brokers, readers } = view.run;
+  for (const [node, lane] of lanes.producers) drawnNode(node).box.append(lane.row);
   for (const [i, id] of brokers.entries()) nodeNamed(`broker-${id}`).append(lanes.brokers[i].row);
   for (const lane of lanes.details.values()) nodeNamed(`broker-${brokers[0]}`).append(lane.row);
   for (const [i, { name }] of readers.entries()) nodeNamed(name).append(lanes.readers[i].row);
@@ -70,7 +70,8 @@ function stackRows() {
   const groups = [...new Set(readers.map(({ group }) => group))];
   const byGroup = groups.flatMap(group => lanes.readers.filter((_, i) => readers[i].group === group));
   const below = [...lanes.brokers, ...lanes.details.values(), ...byGroup];
-  board.replaceChildren(lanes.producer.row, ruler(), ...below.map(lane => lane.row));
+  const above = [...lanes.producers.values()];
+  board.replaceChildren(...above.map(lane => lane.row), ruler(), ...below.map(lane => lane.row));
 }
 
 function ruler() {
@@ -88,7 +89,7 @@ function ruler() {
 
 /** @param {State} state @param {boolean} isAnimated */
 export function drawBoard(state, isAnimated) {
-  lanes.producer.setCells(producerRow(lanes.producer, state), isAnimated);
+  for (const [node, lane] of lanes.producers) lane.setCells(producerRow(lane, state, view.run.map.nodes[node]), isAnimated);
   lanes.brokers.forEach((lane, i) => {
     lane.setCells(brokerRow(lane, state, view.run.brokers[i]), isAnimated);
     brokerBars(lane, state, view.run.brokers[i]);
@@ -133,7 +134,7 @@ export function scrollBoard() {
   const cells = findAll('.row:not(.sends) .c', board).sort((a, b) => b.offsetLeft - a.offsetLeft);
   const cell = cells.find(cell => cell.matches('.chosen')) ?? cells[0];
   if (cell && board.scrollWidth > board.clientWidth) {
-    const names = isNarrow() ? 0 : lanes.producer.header.offsetWidth;
+    const names = isNarrow() ? 0 : $('.board .who').offsetWidth;
     const least = cell.offsetLeft + 2 * cell.offsetWidth - (board.clientWidth - names);
     board.scrollLeft = Math.max(least, Math.min(board.scrollLeft, cell.offsetLeft - cell.offsetWidth));
   }

@@ -19,13 +19,14 @@ import { embedded } from '../../script/dom.js';
  *   | 'diskReplaced' | 'expired' | 'compacted' | 'topicDeleted'} Removal Also the key of its text in the files of words.
  *
  * @typedef {{ at: number } & (
- *   | { kind: 'sent' | 'acked' | 'noack' | 'back', value: number }
+ *   | { kind: 'sent' | 'acked' | 'noack' | 'back' | 'unwritten', value: number }
  *   | { kind: 'failed' | 'unknown', value: number, error: string }
  *   | { kind: 'has', broker: number, offset: number, epoch: number, values: number[] }
  *   | { kind: 'gone', broker: number, from: number, to: number, removal: Removal }
  *   | { kind: 'lost', value: number, removal: Removal }
  *   | { kind: 'hw' | 'disk', broker: number, offset: number }
  *   | { kind: 'roles', leader: number, epoch: number, isr: number[], elr: number[] }
+ *   | { kind: 'chosen', reason: 'wasInSync' | 'wasEligible' | 'wasLast' | 'wasBehind' }
  *   | { kind: 'leads', broker: number, epoch: number }
  *   | { kind: 'follows', broker: number, leader: number }
  *   | { kind: 'up', broker: number }
@@ -33,6 +34,7 @@ import { embedded } from '../../script/dom.js';
  *   | { kind: 'fault', fault: number, brokers: number[] }
  *   | { kind: 'healed', fault: number }
  *   | { kind: 'read', reader: number, offset: number, values: number[] }
+ *   | { kind: 'skipped', reader: number, offset: number, value: number }
  *   | { kind: 'commit', reader: number, offset: number }
  *   | { kind: 'open', values: number[] }
  *   | { kind: 'ended', offset: number, epoch: number, isCommit: boolean, values: number[] }
@@ -62,6 +64,7 @@ import { embedded } from '../../script/dom.js';
  * @property {string} [zone]
  * @property {Track<'running' | 'paused' | 'isolated' | 'stopped' | 'dark'>} health
  * @property {Track<'leader' | 'follower' | 'behind' | 'believes' | 'active' | 'standby'>} role
+ * @property {Track<number | null>} lacks_since
  * @property {Track<[number, 'sent' | 'acked' | 'failed' | 'held' | 'gone' | 'lost' | 'read' | 'again']>[]} slots
  *
  * @typedef {{ ends: number[], state: Track<'unused' | 'open' | 'slow' | 'flaky' | 'cut'> }} Wire
@@ -75,7 +78,7 @@ import { embedded } from '../../script/dom.js';
  * @property {Track<number>} end
  * @property {Track<number>} position
  * @property {Track<number>} committed
- * @property {{ harm: string, first: number, last: number, from: number, until: number }[]} marks
+ * @property {{ harm: string, first: number, last: Track<number> }[]} marks
  *
  * @typedef {object} GroupView
  * @property {string} name
@@ -143,9 +146,11 @@ const FIELDS = {
   gone: ['broker', 'from', 'to', 'removal'],
   lost: ['value', 'removal'],
   back: ['value'],
+  unwritten: ['value'],
   hw: ['broker', 'offset'],
   disk: ['broker', 'offset'],
   roles: ['leader', 'epoch', 'isr', 'elr'],
+  chosen: ['reason'],
   leads: ['broker', 'epoch'],
   follows: ['broker', 'leader'],
   up: ['broker'],
@@ -153,6 +158,7 @@ const FIELDS = {
   fault: ['fault', 'brokers'],
   healed: ['fault'],
   read: ['reader', 'offset', 'values'],
+  skipped: ['reader', 'offset', 'value'],
   commit: ['reader', 'offset'],
   open: ['values'],
   ended: ['offset', 'epoch', 'isCommit', 'values'],

@@ -2,6 +2,7 @@
 import { findAll, make } from '../../script/dom.js';
 import { lifeOf, readerMachine } from './events.js';
 import { spoilerTime } from './questions.js';
+import { introducer } from './sentences.js';
 import { $, root, svg, view } from './view.js';
 import { language, recordName, seconds, t } from './words.js';
 /** @import { DiagramEvent, Machine } from './events.js' */
@@ -56,9 +57,10 @@ function machines() {
 /** @param {DiagramEvent[]} events */
 function eventList(events) {
   const list = make('ol');
+  const introduce = introducer(view.run);
   for (const { at, text } of events) {
     const button = list.appendChild(make('li')).appendChild(make('button'));
-    button.append(make('time', '', seconds(at)), make('span', '', text));
+    button.append(make('time', '', seconds(at)), make('span', '', introduce(text)));
     button.onclick = () => root.go(at);
   }
   return list;

@@ -36,7 +36,8 @@ export function lifeOf(run, value) {
     // Every comparison with NaN is false.
     const held = ('broker' in change ? offsets.get(change.broker) : undefined) ?? NaN;
     if ('value' in change && change.value === value) {
-      if (change.kind === 'lost' || change.kind === 'missing') add({ isLoss: true });
+      if (change.kind === 'lost' || change.kind === 'missing' || change.kind === 'unwritten') add({ isLoss: true });
+      else if (change.kind === 'skipped') add({ machine: readerMachine(change.reader), isLoss: true });
       else if (change.kind === 'mirrored' || change.kind === 'readthere') add({});
       else add({ machine: 'producer', cause: change.kind === 'acked' ? lastAt(leader) : undefined });
     } else if (change.kind === 'has' && change.values.includes(value)) {

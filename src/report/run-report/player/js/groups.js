@@ -11,7 +11,10 @@ const HARMS = { skipped: 'gSkipped', exhausted: 'gExhausted', reprocessed: 'gRep
 const IDLE_MAX = 8;
 
 /** @param {number} first @param {number} last */
-export const offsets = (first, last) => (first === last ? String(first) : `${first}–${last}`);
+const offsets = (first, last) => (first === last ? String(first) : `${first}–${last}`);
+
+/** Names the first ranges of offsets. @param {number[][]} ranges */
+export const someRanges = ranges => ranges.slice(0, 3).map(([first, last]) => offsets(first, last)).join(', ') + (ranges.length > 3 ? ', …' : '');
 
 export function drawGroups() {
   $('.groups').replaceChildren(...(view.run.groups ?? []).map(drawGroup));
@@ -57,7 +60,6 @@ function drawIdle(group) {
 
 /** @param {GroupView} group @param {PartitionView} partition @param {number} largest The offset at the right edge. */
 function drawPartition(group, partition, largest) {
-  const now = view.run.times[view.frame];
   const [end = 0, position, committed] = [partition.end, partition.position, partition.committed].map(track => valueAt(track));
   const owners = make('div', 'owners');
   const chips = (valueAt(partition.owners) ?? []).map(member => chip(group, member));
@@ -76,12 +78,12 @@ function drawPartition(group, partition, largest) {
   if (committed != null) numbers.append(make('span', 'is-commit', t(group.is_shared ? 'gStart' : 'gCommitted', committed)));
   numbers.append(make('span', 'is-written', t('gEnd', end)));
   for (const [harm, word] of Object.entries(HARMS)) {
-    const ranges = partition.marks.filter(mark => mark.harm === harm && mark.from <= now);
-    // A range that is still growing reaches as far as the group has got.
-    const ends = ranges.map(({ first, last, until }) => [first, until <= now ? last : Math.max(first, Math.min(last, (position ?? 0) - 1))]);
+    const ends = partition.marks.flatMap(mark => {
+      const last = valueAt(mark.last);
+      return mark.harm === harm && last != null ? [[mark.first, last]] : [];
+    });
     for (const [first, last] of ends) draw(`is-${harm}`, first, last + 1);
-    const text = ends.slice(0, 3).map(([first, last]) => offsets(first, last)).join(', ') + (ends.length > 3 ? ', …' : '');
-    if (ends.length) numbers.append(make('span', `is-${harm}`, t(word, text)));
+    if (ends.length) numbers.append(make('span', `is-${harm}`, t(word, someRanges(ends))));
   }
   if (committed != null) draw('is-commit', committed, committed);
   const row = make('div', 'partition');

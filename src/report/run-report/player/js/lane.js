@@ -18,6 +18,9 @@ import { view } from './view.js';
  * @typedef {{ text: string, className?: string }} Note
  */
 
+/** The place of a position in the picture. All before its offsets share one, and so do all after them. @param {number} offset */
+export const placeOf = offset => Math.max(view.run.from - 1, Math.min(view.run.to + 1, offset));
+
 export class Lane {
   header = make('div', 'who');
   track = make('div', 'lane');
@@ -76,7 +79,7 @@ export class Lane {
   }
 
   /**
-   * Moves a vertical bar, or removes it.
+   * Moves a vertical bar, or removes it. A bar outside of the picture stands at its edge, and points outwards.
    * @param {string} name
    * @param {number | null} offset
    * @param {string} text
@@ -94,9 +97,10 @@ export class Lane {
       this.#bars.set(name, bar);
     }
     const { from, to } = view.run;
-    bar.style.setProperty('--at', String(offset - from));
+    bar.style.setProperty('--at', String(Math.max(from, Math.min(to, offset)) - from));
     bar.classList.toggle('left', offset - from > (to - from) / 2);
-    bar.replaceChildren(...(text ? [labelWithTerm(text)] : []));
+    const label = `${offset < from ? '◂ ' : ''}${text}${offset > to ? ' ▸' : ''}`;
+    bar.replaceChildren(...(label ? [labelWithTerm(label)] : []));
     return bar;
   }
 }

@@ -6,6 +6,7 @@ import { $, svg, view } from './view.js';
 import { arrowheadOf, curve, middleOf, pathOf } from './wires.js';
 import { recordName, t } from './words.js';
 /** @import { MapNode, Track } from './data.js' */
+/** @import { Run } from './run.js' */
 /** @import { State } from './state.js' */
 
 const map = $('.map');
@@ -73,7 +74,7 @@ export function drawMap(state) {
     box.hidden = !isNeeded(node);
     Object.assign(find('b', HTMLElement, box), { textContent: title, className: data.lesson ? colourOf(node.name) : '' });
     find('small', HTMLElement, box).textContent = note;
-    drawTimer(find('.timer', HTMLElement, box), node, state);
+    drawTimer(find('.timer', HTMLElement, box), node);
     slots.forEach((chip, slot) => {
       const [value, look] = valueAt(node.slots[slot]) ?? [];
       const textContent = value == null ? '' : chipName(value);
@@ -101,32 +102,35 @@ function isNeeded(node) {
 /** A shorter lag is the usual time of a fetch. */
 const LAG_SHOWN = 0.05;
 
-/**
- * Shows for how long a follower in the ISR has lacked a record of its leader.
- * @param {HTMLElement} timer @param {MapNode} node @param {State} state
- */
-function drawTimer(timer, node, { brokers, leader, isr }) {
-  const id = Number(numberOf(node));
-  const { times, map } = view.run;
-  timer.textContent = '';
-  if (!data.lesson || node.kind !== 'broker' || !isTaught('isr') || !isr.includes(id) || !brokers[leader]?.up) return;
+/** For how long a follower in the ISR has lacked a record of its leader, if a lesson shows that. @param {MapNode} node */
+function lagOf(node) {
+  const since = valueAt(node.lacks_since);
+  return data.lesson && isTaught('isr') && since != null ? view.run.times[view.frame] - since : 0;
+}
 
-  const lacked = [...brokers[leader].log].filter(([offset, { removal }]) => !removal && !brokers[id].log.has(offset));
-  const lag = times[view.frame] - Math.min(...lacked.map(([, { since }]) => since));
-  if (lag < LAG_SHOWN * map.lag_max) return;
-  timer.style.setProperty('--part', String(Math.min(1, lag / map.lag_max)));
-  timer.textContent = t('lag', (lag / 1e6).toFixed(map.lag_max < 1e7 ? 1 : 0), map.lag_max / 1e6);
+/** The leader checks its followers only now and then, so one can stay in the ISR beyond the limit. @param {MapNode} node */
+const isOverdue = node => lagOf(node) > view.run.map.lag_max;
+
+/** @param {HTMLElement} timer @param {MapNode} node */
+function drawTimer(timer, node) {
+  const [lag, limit] = [lagOf(node), view.run.map.lag_max];
+  timer.textContent = '';
+  if (lag < LAG_SHOWN * limit) return;
+
+  timer.style.setProperty('--part', String(Math.min(1, lag / limit)));
+  timer.textContent = t(isOverdue(node) ? 'overdue' : 'lag', (lag / 1e6).toFixed(limit < 1e7 ? 1 : 0), limit / 1e6);
 }
 
 /** @param {MapNode} node */
-function titleOf(node) {
+export function titleOf(node) {
   const { kind, name } = node;
   if (kind === 'broker') return t('broker', numberOf(node));
   // The texts of lessons and the views of groups call a consumer by the name of its machine.
   if (data.lesson && kind === 'consumer') return name;
   if (name !== kind && name !== `${kind}-${numberOf(node)}`) return name;
-  if (view.run.map.nodes.some(other => other !== node && other.kind === kind)) return `${t(kind)} ${numberOf(node)}`;
-  return t(kind === 'producer' && isShop() ? 'shop' : kind);
+
+  const title = t(kind === 'producer' && isShop() ? 'shop' : kind);
+  return view.run.map.nodes.some(other => other !== node && other.kind === kind) ? `${title} ${numberOf(node)}` : title;
 }
 
 const isShop = () => data.lesson != null && view.run.stops.some(({ say }) => /\bshop\b/i.test(say?.en ?? ''));
@@ -142,11 +146,24 @@ function noteOf(node, state) {
   if (id != null && role === 'behind' && state.elr.includes(id) && isTaught('elr')) return t('elr');
   if (role === 'leader') return `★ ${t(role)}${data.lesson && isTaught('epoch') ? ` · ${t('epoch', state.epoch)}` : ''}`;
   if (role === 'active') return `★ ${t(role)}`;
-  if (role === 'follower' && isTaught('isr')) return `${t(role)} · ${t('insync')}`;
+  if (role === 'follower' && isTaught('isr')) return isOverdue(node) ? t('still') : `${t(role)} · ${t('insync')}`;
   if (role) return t(role === 'behind' && !isTaught('isr') ? 'follower' : role);
   if (node.kind === 'broker') return node.note ? t('partition', node.note) : '';
-  if (titleOf(node) === t('shop')) return isTaught('producer') ? t('producer').toLowerCase() : '';
-  return assignmentOf(node) ?? node.note ?? '';
+  if (node.kind === 'producer' && isShop()) return isTaught('producer') ? t('producer').toLowerCase() : '';
+  return assignmentOf(node) ?? node.note ?? (data.lesson ? '' : (affiliations(view.run).get(node.name) ?? ''));
+}
+
+/** The group or the topic of each client that has to do with the run's records. @param {Run} run */
+export function affiliations({ partition, map, groups = [] }) {
+  const topic = t('topic', partition.replace(/-\d+$/, ''));
+  /** @type {Map<string, string>} */
+  const all = new Map();
+  for (const { kind, name, note, slots } of map.nodes) {
+    if (kind === 'consumer' && note) all.set(name, t('group', note));
+    else if ((kind === 'producer' || kind === 'consumer') && slots.length) all.set(name, topic);
+  }
+  for (const { name, members } of groups) for (const [member] of members) all.set(member, t('group', name));
+  return all;
 }
 
 /** In a lesson about one group, a member has its partitions in place of the group's name. @param {MapNode} node */

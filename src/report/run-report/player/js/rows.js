@@ -1,9 +1,12 @@
 // Turns a state into the contents of the rows: the producer's, a broker's and a consumer's.
 import { isDeletion } from './data.js';
-import { position, range } from './run.js';
+import { placeOf } from './lane.js';
+import { titleOf, valueAt } from './map.js';
+import { position } from './run.js';
 import { isTaught } from './terms.js';
 import { view } from './view.js';
 import { recordName, t } from './words.js';
+/** @import { MapNode } from './data.js' */
 /** @import { Cell, Lane, Note } from './lane.js' */
 /** @import { SentRecord, State } from './state.js' */
 
@@ -37,15 +40,17 @@ function withKey(cell) {
 const BADGES = { sent: '', ok: '✓', none: '', failed: '✗', unknown: '?' };
 const LABELS = { sent: 'lWait', ok: 'lAck', none: 'lWait', failed: 'lFailed', unknown: 'lWait' };
 
-/** @param {Lane} lane @param {State} state @returns {Cell[]} */
-export function producerRow(lane, state) {
-  lane.setHeader(t('producer'), [{ text: t('sends') }]);
-  const records = [...state.records].sort(([a], [b]) => a - b);
-  return records.flatMap(([value, record]) => {
-    const { outcome, removal } = record;
-    if (!outcome) return [];
-    const hasNoCopy = removal && !isDeletion(removal) && !view.run.mirrored.has(value);
-    const isLost = hasNoCopy && (outcome === 'ok' || outcome === 'none');
+/** @type {Record<string, SentRecord['outcome']>} */
+const KNOWN_OUTCOMES = { acked: 'ok', failed: 'failed' };
+
+/** The records that one producer has sent. @param {Lane} lane @param {State} state @param {MapNode} node @returns {Cell[]} */
+export function producerRow(lane, state, node) {
+  lane.setHeader(titleOf(node), [{ text: t('sendsTo', view.run.partition) }]);
+  const sent = node.slots.map(slot => valueAt(slot)).filter(slot => slot != null);
+  return sent.map(([value, look]) => {
+    const record = state.records.get(value);
+    const outcome = KNOWN_OUTCOMES[look] ?? record?.outcome ?? 'sent';
+    const isLost = look === 'lost';
     const transaction = transactionOf(record);
     return {
       key: String(value),
@@ -121,50 +126,43 @@ function logCells(state, id) {
 /** @param {Lane} lane @param {State} state @param {number} id */
 export function brokerBars(lane, { brokers, leader, stable }, id) {
   const { up, hw, log } = brokers[id];
-  const { from, to, log_end, partitions, details } = view.run;
+  const { from, partitions, details } = view.run;
   if (partitions) return;
-  const expired = [...log].filter(([, { removal }]) => removal === 'expired');
-  const start = lane.setBar('start', details?.includes('log-start') ? from + expired.length : null, t('logStart'));
+
+  // The log start is known only if it is among the offsets that are shown.
+  const expired = [...log].flatMap(([offset, { removal }]) => (removal === 'expired' ? offset : []));
+  const hasStart = details?.includes('log-start') && (from === 0 || expired.length > 0);
+  const start = lane.setBar('start', hasStart ? Math.max(-1, ...expired) + 1 : null, t('logStart'));
   start?.classList.toggle('left', expired.length > 2);
-  lane.setBar('lso', up && leader === id && stable != null && stable < hw ? stable : null, t('lso'));
-  const bar = lane.setBar('hw', up && isTaught('hw') ? hw : null, `${from && hw === from ? '◂ ' : ''}${leader === id ? t('hw') : ''}${hw === to && to < log_end ? ' ▸' : ''}`);
-  bar?.classList.toggle('late', hw < (brokers[leader]?.hw ?? 0));
+
+  lane.setBar('lso', up && leader === id && stable != null && placeOf(stable) < placeOf(hw) ? stable : null, t('lso'));
+  const bar = lane.setBar('hw', up && isTaught('hw') ? hw : null, leader === id ? t('hw') : '');
+  bar?.classList.toggle('late', placeOf(hw) < placeOf(brokers[leader]?.hw ?? 0));
 }
 
 /** @param {Lane} lane @param {State} state @param {number} index @returns {Cell[]} */
 export function readerRow(lane, state, index) {
   const { name, group, broker } = view.run.readers[index];
-  const { log, commit } = state.readers[index];
-  const note = { text: group ? t('group', group) : t('reads') };
-  if (broker) lane.setHeader(name, [{ text: partitionOf(broker) }, note], []);
+  const { log, onlyOnTarget, skipped } = state.readers[index];
+  const note = { text: group ? t('group', group) : t('readsFrom', view.run.partition) };
+  if (broker) lane.setHeader(name, [{ text: partitionOf(broker) }, ...(group ? [note] : [])], []);
   else lane.setHeader(name, [note]);
-  const read = [...log].map(([offset, { value, times }]) => ({
-    key: `${offset}/${value}`,
-    offset,
+
+  /** @param {number} value @param {number} times */
+  const read = (value, times) => ({
     value,
     text: recordName(value),
     className: classes('read', times > 1 && 'again'),
     superscript: times > 1 ? `×${times}` : '',
     label: t('read', name, t('one', recordName(value))),
-  }));
-  // A group never returns to records before its committed offset, so the unread ones among them are skipped.
-  const passed = group ? range(view.run.from, Math.min(commit ?? 0, Math.max(-1, ...log.keys()))) : [];
-  // A lesson with keys shows that a newer record has replaced a compacted one.
-  const isCompacted = (/** @type {number} */ offset) => view.run.keys && state.brokers[state.leader]?.log.get(offset)?.removal === 'compacted';
-  const skipped = passed
-    .filter(offset => !log.has(offset) && !isCompacted(offset))
-    .map(offset => {
-      const value = state.brokers[state.leader]?.log.get(offset)?.value ?? /** @type {const} */ ('');
-      return {
-        key: `skipped ${offset}`,
-        offset,
-        value,
-        text: recordName(value),
-        className: 'ghost skipped',
-        label: t('skipped', name, recordName(value)),
-      };
-    });
-  return [...read, ...skipped];
+  });
+  /** @param {number} value */
+  const passed = value => ({ value, text: recordName(value), className: 'ghost skipped', label: t('skipped', name, recordName(value)) });
+  return [
+    ...[...log].map(([offset, { value, times }]) => ({ key: `${offset}/${value}`, offset, ...read(value, times) })),
+    ...[...skipped].map(([offset, value]) => ({ key: `skipped ${offset}`, offset, ...passed(value) })),
+    ...[...onlyOnTarget].map(([value, times]) => ({ key: `target ${value}`, ...read(value, times) })),
+  ];
 }
 
 /** @param {Lane} lane @param {State} state @param {number} index */

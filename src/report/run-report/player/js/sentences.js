@@ -1,6 +1,7 @@
 // Sentences about changes. They describe the life of a record, and the frames that have no written text.
 import { data } from './data.js';
 import { isDeletion } from './data.js';
+import { affiliations } from './map.js';
 import { position, range } from './run.js';
 import { apply, stateAt } from './state.js';
 import { localized, recordName, t } from './words.js';
@@ -14,7 +15,27 @@ const MINOR = ['hw', 'disk', 'leads', 'follows', 'stable'];
 /** @param {Run} run @param {number} frame */
 export function caption(run, frame) {
   const written = run.stops.find(stop => stop.frame === frame && stop.say)?.say;
-  if (written) return localized(written);
+  return introducer(run)(written ? localized(written) : summary(run, frame));
+}
+
+/**
+ * Begins a block of texts. The result adds to a text the group or the topic of each client that the block has not named
+ * yet. A lesson introduces its clients in its own words.
+ * @param {Run} run
+ */
+export function introducer(run) {
+  const unnamed = new Map(data.lesson ? [] : affiliations(run));
+  /** @param {string} word */
+  const introduce = word => {
+    const affiliation = unnamed.get(word);
+    unnamed.delete(word);
+    return affiliation ? t('introduced', word, affiliation) : word;
+  };
+  return (/** @type {string} */ text) => text.replace(/[\w-]+/g, introduce).replaceAll('） ', '）');
+}
+
+/** What has changed at a frame. @param {Run} run @param {number} frame */
+function summary(run, frame) {
   if (frame === 0) return t('start');
   if (frame === run.times.length - 1 && run.ends[frame] === run.ends[frame - 1]) return t('end');
   const state = stateAt(run, frame - 1);
@@ -42,15 +63,18 @@ export function sentence(run, change, state) {
   switch (change.kind) {
     case 'sent':
     case 'acked':
+    case 'noack':
+      return t(change.kind, recordName(change.value), senderOf(run, change));
     case 'mirrored':
     case 'missing':
     case 'redirected':
+    case 'unwritten':
       return t(change.kind, recordName(change.value));
-    case 'noack':
-      return t('nothing', recordName(change.value));
     case 'failed':
-    case 'unknown':
-      return t(change.kind, recordName(change.value), localized(data.errors?.[change.error] ?? { en: change.error }));
+    case 'unknown': {
+      const error = localized(data.errors?.[change.error] ?? { en: change.error });
+      return t(change.kind, recordName(change.value), senderOf(run, change), error);
+    }
     case 'lost':
       if (run.mirrored.has(change.value)) return t('onlyMirrored', recordName(change.value));
       return t(isDeletion(change.removal) ? 'deleted' : 'lost', recordName(change.value));
@@ -72,7 +96,7 @@ export function sentence(run, change, state) {
       const { leader, epoch, isr } = change;
       if (leader < 0) return t('nobody');
       if (leader === state.leader && epoch === state.epoch) return t('isr', isr.join(', '));
-      return `${t('leads', leader, epoch, electionReason(state, leader, epoch))} ${t('isr', isr.join(', '))}`;
+      return `${t('leads', leader, epoch, state.reason && t(state.reason))} ${t('isr', isr.join(', '))}`;
     }
     case 'down':
       return t(change.powerLost ? 'power' : 'stopped1', change.broker);
@@ -95,8 +119,11 @@ export function sentence(run, change, state) {
       return t(change.kind, localized(run.faults[change.fault]));
     case 'read':
       return t('read', run.readers[change.reader].name, records(change.values));
+    case 'skipped':
+      return t('skipped', run.readers[change.reader].name, recordName(change.value));
     case 'commit':
       return t('commits', run.readers[change.reader].name, change.offset);
+    case 'chosen':
     case 'open':
     case 'files':
       return '';
@@ -118,21 +145,20 @@ export function sentence(run, change, state) {
   }
 }
 
-/**
- * Says why a broker could be elected (PartitionChangeBuilder.electAnyLeader). A new partition needs no reason.
- * @param {State} state
- * @param {number} leader
- * @param {number} newEpoch
- */
-function electionReason({ isr, elr, epoch, lastLeader }, leader, newEpoch) {
-  if (epoch < 0 || newEpoch <= epoch) return '';
-  if (isr.includes(leader)) return t('wasInSync');
-  if (elr.includes(leader)) return t('wasEligible');
-  return t(!isr.length && leader === lastLeader ? 'wasLast' : 'wasBehind');
+/** The name of the producer that has sent a record last. @param {Run} run @param {{ value: number, at: number }} change */
+function senderOf({ map }, { value, at }) {
+  const producers = map.nodes.filter(node => node.kind === 'producer');
+  const sends = producers.flatMap(({ name, slots }) => slots.map(([[since, [sent]]]) => ({ name, since, sent })));
+  const own = sends.filter(({ since, sent }) => sent === value && since <= at);
+  return own.sort((a, b) => b.since - a.since)[0].name;
 }
 
-/** @param {number[]} values */
+/** Names records. Only consecutive ones are joined to a range. @param {number[]} values */
 function records(values) {
-  const known = values.filter(value => value >= 0).map(recordName);
-  return known.length > 1 ? t('many', known[0], known[known.length - 1]) : t('one', known[0] ?? '?');
+  const known = values.filter(value => value >= 0);
+  if (known.length < 2) return t('one', known.map(recordName)[0] ?? '?');
+
+  const firsts = known.filter((value, i) => known[i - 1] !== value - 1).map(recordName);
+  const lasts = known.filter((value, i) => known[i + 1] !== value + 1).map(recordName);
+  return t('many', firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`)).join(', '));
 }

@@ -16,20 +16,28 @@ import { position, range } from './run.js';
 /**
  * @typedef {object} SentRecord
  * @property {'sent' | 'ok' | 'failed' | 'unknown' | 'none'} [outcome] It is `none` with acks=0.
- * @property {Removal} [removal] Set while no broker has the record.
  * @property {'open' | 'committed' | 'aborted'} [transaction]
+ */
+
+/**
+ * @typedef {object} Reader
+ * @property {string} name
+ * @property {Map<number, { value: number, times: number }>} log By offset.
+ * @property {Map<number, number>} onlyOnTarget How often it has read each record that it found only on a mirror's target.
+ * @property {Map<number, number>} skipped The value at each offset.
+ * @property {number | null} commit
  */
 
 /**
  * @typedef {object} State
  * @property {number} leader The leader according to the controller, or -1.
- * @property {number} lastLeader
+ * @property {string} reason The key of the text that says why the next leader could be elected.
  * @property {number} epoch
  * @property {number[]} isr
  * @property {number[]} elr
  * @property {Record<number, Broker>} brokers
  * @property {Map<number, SentRecord>} records By value.
- * @property {{ log: Map<number, { value: number, times: number }>, commit: number | null }[]} readers
+ * @property {Reader[]} readers
  * @property {Map<number, number[]>} faults The brokers that each active fault hits.
  * @property {Map<string, boolean>} markers Whether the transaction marker at a position commits.
  * @property {Set<string>} committed The positions that some broker knows to be committed.
@@ -38,17 +46,17 @@ import { position, range } from './run.js';
  */
 
 /** @param {Run} run @returns {State} */
-export function initialState({ brokers, readers, from }) {
-  const broker = () => ({ up: true, power: true, hw: from, disk: from, log: new Map(), believesItLeads: false });
+export function initialState({ brokers, readers }) {
+  const broker = () => ({ up: true, power: true, hw: 0, disk: 0, log: new Map(), believesItLeads: false });
   return {
     leader: -1,
-    lastLeader: -1,
+    reason: '',
     epoch: -1,
     isr: [],
     elr: [],
     brokers: Object.fromEntries(brokers.map(id => [id, broker()])),
     records: new Map(),
-    readers: readers.map(() => ({ log: new Map(), commit: null })),
+    readers: readers.map(({ name }) => ({ name, log: new Map(), onlyOnTarget: new Map(), skipped: new Map(), commit: null })),
     faults: new Map(),
     markers: new Map(),
     committed: new Set(),
@@ -67,6 +75,7 @@ export function stateAt(run, frame) {
 const OUTCOMES = /** @type {const} */ ({
   sent: 'sent',
   acked: 'ok',
+  redirected: 'ok',
   noack: 'none',
   failed: 'failed',
   unknown: 'unknown',
@@ -79,20 +88,17 @@ export function apply(state, change) {
   switch (change.kind) {
     case 'sent':
     case 'acked':
+    case 'redirected':
     case 'noack':
     case 'failed':
     case 'unknown':
       update(change.value, { outcome: OUTCOMES[change.kind] });
       break;
-    case 'lost':
-      update(change.value, { removal: change.removal });
-      break;
-    case 'back':
-      update(change.value, { removal: undefined });
+    case 'chosen':
+      state.reason = change.reason;
       break;
     case 'roles':
-      Object.assign(state, { leader: change.leader, epoch: change.epoch, isr: change.isr, elr: change.elr });
-      if (change.leader >= 0) state.lastLeader = change.leader;
+      Object.assign(state, { leader: change.leader, epoch: change.epoch, isr: change.isr, elr: change.elr, reason: '' });
       break;
     case 'fault':
       state.faults.set(change.fault, change.brokers);
@@ -108,6 +114,12 @@ export function apply(state, change) {
       }
       break;
     }
+    case 'readthere':
+      readOnTarget(state, change);
+      break;
+    case 'skipped':
+      state.readers[change.reader].skipped.set(change.offset, change.value);
+      break;
     case 'commit':
       state.readers[change.reader].commit = change.offset;
       break;
@@ -130,6 +142,14 @@ export function apply(state, change) {
   }
 }
 
+/** @param {State} state @param {{ machine: string, value: number }} read */
+function readOnTarget(state, { machine, value }) {
+  const reader = state.readers.find(({ name }) => name === machine);
+  const earlier = [...(reader?.log.values() ?? [])].find(entry => entry.value === value);
+  if (earlier) earlier.times++;
+  else reader?.onlyOnTarget.set(value, (reader.onlyOnTarget.get(value) ?? 0) + 1);
+}
+
 /** @param {State} state @param {Extract<Change, { broker: number }>} change */
 function applyToBroker(state, change) {
   const broker = state.brokers[change.broker];
@@ -148,8 +168,8 @@ function applyToBroker(state, change) {
       break;
     case 'hw':
       // A record is committed as soon as one broker knows it, even if the others do not.
-      for (const offset of range(broker.hw, change.offset)) {
-        state.committed.add(position(offset, broker.log.get(offset)?.epoch));
+      for (const [offset, { epoch }] of broker.log) {
+        if (broker.hw <= offset && offset < change.offset) state.committed.add(position(offset, epoch));
       }
       broker.hw = change.offset;
       break;

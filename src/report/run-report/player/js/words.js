@@ -31,5 +31,5 @@ export function recordName(value) {
 /** @param {Texts} texts */
 export const localized = texts => texts[language()] ?? texts.en;
 
-/** @param {number} micros */
-export const seconds = micros => t('s', (micros / 1e6).toFixed(3));
+/** A moment has the whole milliseconds of `at_ms` in the JSON, so it reads the same in the answer. @param {number} micros */
+export const seconds = micros => t('s', (Math.floor(micros / 1000) / 1000).toFixed(3));

@@ -40,6 +40,8 @@ pub struct Node {
     pub zone: Option<String>,
     pub health: Track<Health>,
     pub role: Track<Role>,
+    /// Since when a follower in the ISR has lacked a record of its leader.
+    pub lacks_since: Track<Option<u64>>,
     /// A broker has a slot for each offset. Other nodes fill theirs in the order of arrival. An
     /// unknown value is -1.
     pub slots: Vec<Track<(i64, Look)>>,
@@ -150,6 +152,7 @@ impl Map {
             if has_changed {
                 builder.update_machines();
             }
+            builder.update_lags();
         }
 
         let wires = builder.wires.into_iter().map(|(ends, state)| Wire { ends, state });
@@ -350,7 +353,7 @@ impl<'a> Builder<'a> {
         let leaders = Vec::from_iter(leaders.filter_map(|id| self.broker(*id)));
         // A client that never touches these records may belong to another partition.
         let producers =
-            Vec::from_iter(scene.cast.senders.values().dedup().filter_map(|name| self.node(name)));
+            Vec::from_iter(scene.cast.all_senders().into_iter().filter_map(|name| self.node(name)));
         let readers =
             Vec::from_iter(scene.readers.iter().filter_map(|reader| self.node(&reader.name)));
         let targets = self.all(Kind::Target);
@@ -395,7 +398,7 @@ fn machine(BrokerId(id): BrokerId) -> String {
 fn nodes(scene: &Scene) -> Vec<Node> {
     let cast = &scene.cast;
     let producers =
-        BTreeSet::from_iter(cast.producers.iter().chain(cast.senders.values())).into_iter();
+        BTreeSet::from_iter(cast.producers.iter().chain(cast.all_senders())).into_iter();
     let mut all = Vec::from_iter(producers.map(|name| (Kind::Producer, name.clone(), None)));
     for (index, id) in scene.brokers.iter().enumerate() {
         all.push((Kind::Broker, machine(*id), scene.partitions.get(index).cloned()));
@@ -423,7 +426,16 @@ fn nodes(scene: &Scene) -> Vec<Node> {
         let offsets = if kind == Kind::Broker { (scene.to.0 - scene.from.0) as usize } else { 0 };
         let slots = vec![Track::default(); offsets];
         let zone = cast.racks.get(&name).cloned();
-        Node { kind, name, note, zone, health: Track::default(), role: Track::default(), slots }
+        Node {
+            kind,
+            name,
+            note,
+            zone,
+            health: Track::default(),
+            role: Track::default(),
+            lacks_since: Track::default(),
+            slots,
+        }
     };
     all.into_iter().map(node).collect()
 }

@@ -7,7 +7,7 @@ use faultline_protocol::{BrokerId, Offset};
 use faultline_scenario::MIRROR;
 use faultline_timeline::scene::{Departure, Message};
 
-use super::{Builder, Cargo, Kind, Look, Track};
+use super::{Builder, Cargo, Kind, Look, Node, Track};
 use crate::player::{Change, Removal, Scene};
 
 /// The facts about a record that decide whether it is drawn as lost.
@@ -43,7 +43,9 @@ impl<'a> Builder<'a> {
                 self.decide(value, |fate| fate.outcome = Some(Look::Failed))
             }
             Change::Lost(_, Removal::Expired | Removal::Compacted | Removal::TopicDeleted) => {}
-            Change::Lost(value, _) => self.decide(value, |fate| fate.has_no_copy = true),
+            Change::Lost(value, _) | Change::Unwritten(value) => {
+                self.decide(value, |fate| fate.has_no_copy = true)
+            }
             Change::Back(value) => self.decide(value, |fate| fate.has_no_copy = false),
             Change::Missing(value) => self.decide(value, |fate| fate.is_missing = true),
             Change::Has(broker, first, _, ref values) => {
@@ -123,7 +125,9 @@ impl<'a> Builder<'a> {
     }
 
     fn read(&mut self, reader: &str, value: i64, source: Option<(u64, usize)>) {
-        let Some(node) = self.node(reader) else { return };
+        // A member that writes its output is also on the map as a producer.
+        let is_reader = |node: &Node| node.kind == Kind::Consumer && node.name == reader;
+        let Some(node) = self.map.nodes.iter().position(is_reader) else { return };
         let slot = match self.find(node, value) {
             // A negative value is unknown, so it cannot be recognized as a repetition.
             Some(slot) if value >= 0 => {
@@ -164,18 +168,20 @@ impl<'a> Builder<'a> {
     /// Changes the fate of a record, and its look at its producer and in the logs that no longer
     /// have it.
     fn decide(&mut self, value: u64, change: impl FnOnce(&mut Fate)) {
+        let sender = self.sender(value);
         let value = value as i64;
         let fate = self.fates.entry(value).or_default();
         change(fate);
         let is_lost =
             fate.is_promised && (fate.is_missing || (fate.has_no_copy && !fate.is_mirrored));
 
-        for node in &mut self.map.nodes {
+        for (index, node) in self.map.nodes.iter_mut().enumerate() {
             for slot in &mut node.slots {
                 let Some((_, look)) = slot.last().filter(|(other, _)| *other == value) else {
                     continue;
                 };
                 let otherwise = match (node.kind, look) {
+                    (Kind::Producer, _) if sender != Some(index) => continue,
                     (Kind::Producer, _) => fate.outcome.unwrap_or(look),
                     (_, Look::Gone | Look::Lost) => Look::Gone,
                     (Kind::Target, _) if fate.is_missing => Look::Gone,
@@ -184,6 +190,32 @@ impl<'a> Builder<'a> {
                 slot.set(self.now, (value, if is_lost { Look::Lost } else { otherwise }));
             }
         }
+    }
+
+    /// Notes since when each follower in the ISR has lacked a record of its leader.
+    pub(super) fn update_lags(&mut self) {
+        let leader = self.broker(self.leader).filter(|_| self.believes_it_leads(self.leader));
+        for &id in &self.scene.brokers {
+            let Some(node) = self.broker(id) else { continue };
+            let leader = leader.filter(|_| self.isr.contains(&id));
+            let since = leader.and_then(|leader| self.oldest_lacked(node, leader));
+
+            let track = &mut self.map.nodes[node].lacks_since;
+            if since.is_some() || !track.0.is_empty() {
+                track.set(self.now, since);
+            }
+        }
+    }
+
+    /// The time at which a leader got the oldest of its records that a follower has not copied.
+    fn oldest_lacked(&self, follower: usize, leader: usize) -> Option<u64> {
+        let [theirs, own] = [leader, follower].map(|node| &self.map.nodes[node].slots);
+        let lacked = theirs.iter().zip(own).filter_map(|(theirs, own)| {
+            let &(since, (value, look)) = theirs.0.last()?;
+            let was_copied = own.last().is_some_and(|(copy, _)| copy == value);
+            if look == Look::Held && !was_copied { Some(since) } else { None }
+        });
+        lacked.min()
     }
 
     /// The latest response that acknowledged a record.
@@ -224,7 +256,7 @@ impl<'a> Builder<'a> {
     }
 
     fn sender(&self, value: u64) -> Option<usize> {
-        self.node(self.scene.cast.senders.get(&value)?)
+        self.node(&self.scene.cast.senders.get(&value)?.at(self.now)?)
     }
 
     fn slot(&self, offset: Offset) -> usize {
