@@ -40,9 +40,6 @@ impl FromStr for Expectation {
         };
 
         let name = name.trim();
-        if let Some(advice) = faultline_scenario::replacement_of(name) {
-            return Err(format!("`{name}` is no longer a metric; {advice}"));
-        }
         let metric =
             METRICS.into_iter().find(|metric| metric.name() == name).ok_or_else(mistake)?;
         Ok(Expectation { text: text.trim().to_owned(), metric, allowed })

@@ -86,9 +86,6 @@ impl Run {
     /// If there is no such metric, or the run could not measure it. A zero would let a test pass by
     /// mistake.
     pub fn metric_named(&self, name: &str) -> Result<u64, Error> {
-        if let Some(advice) = faultline_scenario::replacement_of(name) {
-            return Err(Error(format!("`{name}` is no longer a metric; {advice}")));
-        }
         if faultline_scenario::metric_info(name).is_none() {
             let nearest = faultline_config::nearest(name, METRICS.iter().map(|metric| metric.name));
             let hint =

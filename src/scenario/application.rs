@@ -4,10 +4,9 @@
 use std::time::Duration;
 
 use super::diagnostics::Diagnostics;
-use super::model::{CommitStyle, Fault, Membership, Target, When};
+use super::model::{CommitStyle, Membership};
 use super::table::Section;
 use super::vocabulary::{ERROR_REACTIONS, SEND_ERROR_REACTIONS};
-use crate::ProcessAction;
 
 /// The delay before an application restarts after an exception.
 pub const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -71,19 +70,14 @@ impl Default for ErrorHandling {
     }
 }
 
-/// The former keys for a record that a member cannot process. The fault `processing-fails` and the
-/// key `on-error` have replaced them.
-pub(super) const FORMER_KEYS: [&str; 2] = ["poison", "on-poison"];
-
 /// Reads the keys of a member that concern errors.
 pub(super) fn error_handling(
     section: &Section<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<ErrorHandling> {
     let usual = ErrorHandling::default();
-    let key = if section.has("on-error") { "on-error" } else { "on-poison" };
     let errors = ErrorHandling {
-        on_error: section.word(key, ERROR_REACTIONS, diagnostics)?.unwrap_or(usual.on_error),
+        on_error: section.word("on-error", ERROR_REACTIONS, diagnostics)?.unwrap_or(usual.on_error),
         attempts: section.whole("attempts", diagnostics).map(|attempts| attempts.value as u32),
         backoff: section
             .positive_duration("backoff", diagnostics)
@@ -96,31 +90,10 @@ pub(super) fn error_handling(
     }
     if errors.on_error == OnError::RetryTopic && section.has("output") {
         diagnostics
-            .add(&section.span_of(key), "a member with `output` has no retry topic")
+            .add(&section.span_of("on-error"), "a member with `output` has no retry topic")
             .help("write \"retry\"");
     }
     Some(errors)
-}
-
-/// Reads the former key `poison`, and returns its record.
-pub(super) fn poison(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u64> {
-    let record = section.integer("poison", 0..=i64::MAX, diagnostics)?.value as u64;
-    diagnostics.notes.push(format!(
-        "`poison` is now a [[fault]] with do = \"processing-fails\" and record = {record}, and \
-         `on-poison` is `on-error`."
-    ));
-    Some(record)
-}
-
-/// The fault that the former key `poison` of a member stands for.
-pub(super) fn poison_fault(member: &str, record: u64) -> Fault {
-    let action = ProcessAction::ProcessingFails { record: Some(record) };
-    let target = Target::Client(member.to_owned());
-    let text = ("processing-fails".to_owned(), format!("{target} for record {record}"));
-    Fault {
-        text,
-        ..Fault::generated((When::At(Duration::ZERO), Duration::ZERO), action, Some(target), None)
-    }
 }
 
 /// Reads the capacity of a member's queue.

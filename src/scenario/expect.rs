@@ -3,9 +3,7 @@
 
 use std::ops::Range;
 
-use super::catalogue::{
-    METRICS, MetricInfo, MetricKind, USUAL_METRICS, metric_info, replacement_of,
-};
+use super::catalogue::{METRICS, MetricInfo, MetricKind, USUAL_METRICS, metric_info};
 use super::diagnostics::{Diagnostics, did_you_mean};
 use super::draft::{Draft, Kind, normalize, report_unknown_topic};
 use super::expression::{self, Selector};
@@ -184,10 +182,6 @@ fn expectation(
     diagnostics: &mut Diagnostics,
 ) -> Option<Expectation> {
     let name = entry.key.value.as_str();
-    if let Some(advice) = replacement_of(name) {
-        diagnostics.add(&entry.key.span, format!("`{name}` is no longer a metric")).help(advice);
-        return None;
-    }
     let Some(metric) = metric_info(name) else {
         let nearest = |is_check: bool| {
             let own = METRICS.iter().filter(|metric| metric.is_check() == is_check);
@@ -200,15 +194,6 @@ fn expectation(
         diagnostics.add(&entry.key.span, format!("unknown metric `{name}`")).help(help);
         return None;
     };
-
-    if name != metric.name && name.starts_with("failover-") {
-        diagnostics.note_once(format!(
-            "`{name}` in [expect] is now read as `{}`, which also counts harm before a failover",
-            metric.name
-        ));
-    } else if name != metric.name {
-        diagnostics.note_once(format!("`{name}` in [expect] is now called `{}`", metric.name));
-    }
 
     let mut refuse = |part: &str, has: fn(&MetricInfo) -> bool| {
         let names = Vec::from_iter(METRICS.iter().filter(|it| has(it)).map(|it| it.name));

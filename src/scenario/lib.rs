@@ -67,7 +67,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use application::{ErrorHandling, OnError, OnSendError, RESTART_DELAY, Resumption};
-pub use catalogue::{METRICS, MetricInfo, MetricKind, TARGET_METRICS, metric_info, replacement_of};
+pub use catalogue::{METRICS, MetricInfo, MetricKind, TARGET_METRICS, metric_info};
 pub use command::{
     Command, Service, consent_option, is_changelog_topic, is_private_topic, name_of_command,
 };

@@ -8,7 +8,7 @@ use faultline_world::sim::Numbers;
 use serde_json::{Map, Value, json};
 
 use super::catalogue::{
-    Absent, CLUSTER, FAULT, FORMER_METRICS, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
+    Absent, CLUSTER, FAULT, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
 };
 use super::draft::is_edited_axis;
 use super::faults::disk::SURVIVALS;
@@ -425,13 +425,10 @@ fn keys_of_action(entry: &ActionSyntax, keys: &[&str]) -> Value {
 
 pub(super) fn expect() -> Value {
     let metrics = |is_allowed: fn(&crate::MetricInfo) -> bool| {
-        let names =
-            METRICS.iter().map(|metric| metric.name).chain(FORMER_METRICS.map(|(name, _)| name));
-        let property = |name: &str| {
-            let metric = crate::metric_info(name).filter(is_allowed)?;
-            Some((name.to_owned(), described(named("comparison"), metric.description)))
+        let property = |metric: crate::MetricInfo| {
+            (metric.name.to_owned(), described(named("comparison"), metric.description))
         };
-        closed(names.filter_map(property).collect())
+        closed(METRICS.iter().copied().filter(is_allowed).map(property).collect())
     };
     json!({
         "type": "object",

@@ -256,7 +256,7 @@ fn expectations_apply_to_the_variants_that_they_select() {
 
 #[test]
 fn an_expectation_can_name_a_topic_and_is_rendered_with_it() {
-    let expect = "[expect]\n\"*\" = { gone = \"> 0\" }\n\"acks=1, topic=orders\" = { gone = 0 }\n";
+    let expect = "[expect]\n\"*\" = { lost = \"> 0\" }\n\"acks=1, topic=orders\" = { lost = 0 }\n";
     let scenario = read(&[TOPIC, PRODUCE, expect]);
     let topics =
         |variant: &Variant| variant.expect.iter().map(|of| of.topic.clone()).collect::<Vec<_>>();

@@ -95,13 +95,6 @@ fn the_scenario_still_loses_records() {
 }
 
 #[test]
-fn a_lesson_with_a_former_key_learns_its_new_name() {
-    let released = Released::new();
-    released.write("lesson.toml", &(released.read("orders.toml") + "lesson.lecture = 'Acks'"));
-    released.says("learn lesson.toml --out out", 2, &["`lecture` is now called `subject`"]);
-}
-
-#[test]
 fn the_history_is_checked() {
     let result = Released::new().json("check run/history.jsonl --expect lost=0", 1);
     assert_eq!(result["anomalies"]["lost-write"].as_array().unwrap().len(), 19, "{result}");

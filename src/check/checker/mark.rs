@@ -1,4 +1,4 @@
-//! The [coverage marks](faultline_protocol::mark) of the laboratory.
+//! The [coverage marks](faultline_protocol::mark) of the testbed.
 //!
 //! Each is named by a scenario in `tests/fixtures/no-bugs`, or by a golden test in this crate's
 //! tests. A case that a rule and a cause describe fully needs no mark, because a test can name that

@@ -84,7 +84,7 @@ pub struct TopicAndIndex {
     pub topic: TopicName,
     pub partition: i32,
     /// Numbers the topics of this name from 1 on, because a scenario may delete a topic and create
-    /// it again. Only the laboratory uses numbers above 1.
+    /// it again. Only the testbed uses numbers above 1.
     pub nth: u32,
     /// `orders-0`, or `orders#2-0` for the second topic of this name. Kafka allows no `#` in names.
     pub name: Name,

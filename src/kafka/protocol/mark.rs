@@ -2,7 +2,7 @@
 //! the test of that case fails if its run has not hit it.
 //!
 //! A mark belongs where its special case decides something, and not where it is only considered.
-//! No decision reads a mark, and no trace, digest or report has one. The laboratory declares its
+//! No decision reads a mark, and no trace, digest or report has one. The testbed declares its
 //! own marks in `faultline_checker::Mark`, so that a new one does not compile Kafka again.
 
 use std::cell::RefCell;

@@ -11,6 +11,8 @@ use crate::headline::{all_clear, headline};
 
 const ORDERS: &str = r#"{ name = "orders", replication-factor = 3 }"#;
 const EARLIEST: &str = r#"config = { "auto.offset.reset" = "earliest" }"#;
+const POISON: &str =
+    "fault = [{ at = '0s', do = 'processing-fails', target = 'client(consumer-1)', record = 20 }]";
 
 /// Runs a producer of 40 records in 20 s, and the members of group `app`. `rest` has further keys
 /// of the scenario.
@@ -100,8 +102,8 @@ fn a_run_waits_for_a_slow_group_or_says_that_it_did_not() {
     );
     let (stuck, _) = run(
         ORDERS,
-        &[r#"commit = "after", poison = 20, on-poison = "crash""#],
-        r#"duration = "25s""#,
+        &[r#"commit = "after", on-error = "crash""#],
+        &format!("duration = '25s'\n{POISON}"),
     );
     assert_eq!(headline(&stuck), "20 records never processed");
 }
@@ -174,7 +176,8 @@ fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
         Harm::Skipped,
         &["cause placed latest"],
     );
-    let poison = of(r#"commit = "after", poison = 20, on-poison = "crash""#);
+    let member = r#"commit = "after", on-error = "crash""#;
+    let poison = run(ORDERS, &[member], &format!("duration = '40s'\n{POISON}"));
     tells(poison, Harm::Unprocessed, &["cause processing-failed 20"]);
     let alone = run(
         r#"{ name = "orders", replication-factor = 1 }"#,
@@ -264,7 +267,7 @@ fn a_resend_of_records_that_were_never_written_repeats_none() {
         .replace("\"ignore\"", "\"resend\"");
     let scenario = faultline_scenario::parse("test", "", &text).expect("it is valid");
     let report = CheckedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
-    assert_eq!(metrics(&report, ["acked", "gone", "failed", "duplicate"]), [600, 0, 0, 0]);
+    assert_eq!(metrics(&report, ["acked", "lost", "failed", "duplicated"]), [600, 0, 0, 0]);
     assert!(
         report.explanations.iter().all(|it| !it.is(Harm::Duplicated) && !it.is(Harm::Reprocessed))
     );

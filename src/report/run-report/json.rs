@@ -284,10 +284,6 @@ fn anomalies(run: &CheckedRun) -> BTreeMap<Anomaly, u64> {
         if let Some(CheckName::Anomaly(anomaly)) = expectation.check_name {
             anomalies.entry(anomaly).or_insert(0);
         }
-        // Readers of the JSON know a loss under its former name.
-        if expectation.metric == Some(Metric::Lost) {
-            anomalies.entry(Anomaly::LostWrite).or_insert(0);
-        }
     }
     anomalies
 }

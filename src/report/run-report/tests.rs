@@ -403,7 +403,7 @@ fn an_expectation_that_was_not_checked_is_not_said_to_be_met() {
         "unchecked",
         "there is no group"
     );
-    assert_eq!(claim("'topic=orders' = { unavailable = '< 1s' }", "0", true), "unchecked");
+    assert_eq!(claim("'topic=orders' = { write-outage = '< 1s' }", "0", true), "unchecked");
 }
 
 #[test]

@@ -91,48 +91,7 @@ const OF_BOTH: &str = "processed reprocessed skipped dead-lettered exhausted unp
 pub const TARGET_METRICS: &[&str] =
     &["lost", "duplicated", "failed", "skipped", "reprocessed", "unprocessed"];
 
-/// The names that metrics have had, each with the present one. `[expect]` accepts them with a note.
-pub const FORMER_METRICS: [(&str, &str); 17] = [
-    ("unowned", "total-unowned"),
-    ("longest-write-outage", "write-outage"),
-    ("out-of-order", "reordered"),
-    ("gone", "lost"),
-    ("duplicate", "duplicated"),
-    ("unavailable", "write-outage"),
-    ("paused", "write-outage"),
-    ("no-writes", "write-outage"),
-    ("no writes", "write-outage"),
-    ("unread", "stall"),
-    ("no-reads", "stall"),
-    ("no reads", "stall"),
-    ("p99", "latency"),
-    ("failover-skipped", "skipped"),
-    ("failover-repeated", "reprocessed"),
-    ("failover-unprocessed", "unprocessed"),
-    ("failover-unconfirmed", "failed"),
-];
-
-/// The metrics that no longer exist, each with what to use.
-pub const DELETED_METRICS: [(&str, &str); 8] = [
-    ("stalled", "use `stall`"),
-    ("late", "use `processing-delay`"),
-    ("repeated", "use `duplicated` for copies in the log, and `reprocessed` for repeated work"),
-    ("overtaken", "use `reordered`. Kafka keeps no order between records without a common key"),
-    ("sent-and-missing", "use `lost` with acks=0, and otherwise `failed`"),
-    ("unconfirmed", "use `failed`, or `unknown`"),
-    ("final-lag", "use `unprocessed`. The answer says if markers leave a lag"),
-    ("read-from-followers", "use `read`. The JSON has the count as `read_from_followers`"),
-];
-
-/// Says what to use in place of a metric that no longer exists.
-pub fn replacement_of(name: &str) -> Option<&'static str> {
-    DELETED_METRICS.iter().find(|(deleted, _)| *deleted == name).map(|(_, advice)| *advice)
-}
-
-/// Returns the metric with this present or former name.
 pub fn metric_info(name: &str) -> Option<MetricInfo> {
-    let renamed = FORMER_METRICS.iter().find(|(former, _)| *former == name);
-    let name = renamed.map_or(name, |(_, present)| present);
     METRICS.iter().copied().find(|metric| metric.name == name)
 }
 

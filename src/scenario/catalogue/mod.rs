@@ -37,10 +37,7 @@ mod workload;
 
 pub(crate) use cluster::{CLOCK, CLUSTER, LINK, MIRROR, TOLERATE, TOP, TOPIC};
 pub(crate) use fault::FAULT;
-pub use metrics::{
-    FORMER_METRICS, METRICS, MetricInfo, MetricKind, TARGET_METRICS, USUAL_METRICS, metric_info,
-    replacement_of,
-};
+pub use metrics::{METRICS, MetricInfo, MetricKind, TARGET_METRICS, USUAL_METRICS, metric_info};
 pub(crate) use workload::{Client, WORKLOAD, workload_keys};
 
 /// The keys of one kind of TOML table, and their values in the model `T`.

@@ -50,12 +50,7 @@ pub(super) fn consume(
         output: output(section, commit, draft, diagnostics)?,
         ..Membership::of(group.value)
     };
-    Some(Kind::Consume {
-        membership: Some(membership),
-        sharing,
-        is_static,
-        poison: application::poison(section, diagnostics),
-    })
+    Some(Kind::Consume { membership: Some(membership), sharing, is_static })
 }
 
 /// Reads a consumer that has no valid `group`, and so cannot have the keys of a member.
@@ -72,7 +67,7 @@ fn without_group(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option
     if section.has("group") {
         return None;
     }
-    Some(Kind::Consume { membership: None, sharing: None, is_static: false, poison: None })
+    Some(Kind::Consume { membership: None, sharing: None, is_static: false })
 }
 
 /// Reads the topic that a member writes to.

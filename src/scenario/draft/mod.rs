@@ -93,8 +93,6 @@ pub(crate) enum Kind {
         sharing: Option<Sharing>,
         /// `group.instance.id` is the client's name.
         is_static: bool,
-        /// The record of the former key `poison`.
-        poison: Option<u64>,
     },
     /// A user's code. No axis changes it, so its role is complete.
     Foreign(Role),

@@ -14,7 +14,7 @@ use crate::catalogue::workload_keys;
 use crate::diagnostics::Diagnostics;
 use crate::table::{Section, Spanned, Text};
 use crate::vocabulary::{CLIENT, INSTANCE_ID, PAST, WORKLOAD_KINDS};
-use crate::{Command, Role, application, clients, command, machines, properties};
+use crate::{Command, Role, clients, command, machines, properties};
 
 /// Adds the clients of every `[[workload]]` to the draft.
 pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
@@ -41,13 +41,7 @@ pub(super) fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut
             }
         };
 
-        let former = application::FORMER_KEYS
-            .into_iter()
-            .filter(|key| section.has(key) && section.has("group"));
-        section.allow(
-            &Vec::from_iter(workload_keys(&kind.value).map(|key| key.name).chain(former)),
-            diagnostics,
-        );
+        section.allow(&Vec::from_iter(workload_keys(&kind.value).map(|key| key.name)), diagnostics);
         if kind.value == "share" {
             section.require("group", "\"jobs\"", diagnostics);
         }

@@ -48,11 +48,11 @@ pub use process::{ProcessAction, Roll};
 pub(super) use process::{STOPS, STOPS_OF_CLIENTS};
 
 use crate::diagnostics::{Diagnostics, line_and_column};
-use crate::draft::{Draft, Kind};
+use crate::draft::Draft;
 use crate::model::{Condition, Fault, Leeway, Target, When};
 use crate::table::{Section, Spanned, Text};
 use crate::vocabulary::START_KEYS;
-use crate::{Role, application, expression};
+use crate::{Role, expression};
 
 /// Reads the schedule of a scenario whose cluster, topics and workloads are `draft`'s.
 pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Vec<Fault> {
@@ -77,12 +77,6 @@ pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnost
 
     check_references(&faults, &sections, diagnostics);
     process::check_new_ids(&faults, &sections, draft, diagnostics);
-
-    for workload in &draft.workloads {
-        if let Kind::Consume { poison: Some(record), .. } = workload.kind {
-            faults.push(application::poison_fault(&workload.name, record));
-        }
-    }
     faults
 }
 

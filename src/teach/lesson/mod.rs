@@ -132,9 +132,6 @@ impl Lesson {
             "section",
             "homework",
         ];
-        if lesson.contains_key("lecture") {
-            return Err(place("`lecture` is now called `subject`".to_owned()));
-        }
         reject_unknown_keys(lesson, &keys).map_err(place)?;
 
         let list = |key: &str| lesson.get(key).map_or(Ok(Vec::new()), lists).map_err(place);

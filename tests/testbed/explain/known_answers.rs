@@ -612,13 +612,6 @@ fn the_usual_expectations_count_on_either_cluster() {
 }
 
 #[test]
-fn a_former_name_means_the_present_one_and_gets_a_note() {
-    let scenario = read(&(topic(1) + &producer(1, 1, "") + "[expect]\n'*' = { unavailable = 0 }"));
-    assert_eq!(scenario.variants[0].expect[0].metric, "write-outage");
-    assert_eq!(scenario.notes, ["`unavailable` in [expect] is now called `write-outage`"]);
-}
-
-#[test]
 fn work_that_outlasts_its_transaction_is_the_mode_of_the_unprocessed_records() {
     for (seed, mut rng) in cases(4, 40) {
         let (records, timeout) = (rng.random_range(3..8), rng.random_range(2..60));

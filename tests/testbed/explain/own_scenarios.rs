@@ -27,7 +27,7 @@ fault = [
     { at = "15s", do = "isolate", target = "broker(2)", for = "23s" },
     { when = "isr(payments-0).size == 1", after = "1s", do = "power-loss", target = "leader(payments-0)", for = "5s" },
 ]
-expect = { "*" = { gone = 0 } }
+expect = { "*" = { lost = 0 } }
 "#;
 
 const MORE_PARTITIONS: &str = r#"# The group misses no event when partitions are added (KAFKA-12478).

@@ -120,7 +120,7 @@ fn the_validator_sees_what_is_wrong() {
         "topic": [{"name": "orders", "replication-factor": 3}],
         "workload": [{"kind": "produce", "topic": "orders", "records": 5}],
         "fault": [{"at": "1s", "do": "heal"}],
-        "expect": {"*": {"sent": 5}, "acks=1, topic=orders": {"gone": 0}},
+        "expect": {"*": {"sent": 5}, "acks=1, topic=orders": {"lost": 0}},
     });
     assert_eq!(validate(&schema, &schema, &whole, ""), Vec::<String>::new());
     let spoil = |pointer: &str, value: Value| {

@@ -238,7 +238,7 @@ impl Driver {
         }
     }
 
-    /// Takes the consumer's results. Those that only the laboratory's own workloads need are
+    /// Takes the consumer's results. Those that only Faultline's own workloads need are
     /// dropped.
     fn collect(&mut self) {
         for CommitResult { id, offsets, result, .. } in self.consumer.take_commits() {

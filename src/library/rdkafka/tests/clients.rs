@@ -123,7 +123,7 @@ fn only_an_idempotent_producer_survives_a_lost_response() {
                     sleep(Duration::from_millis(100)).await;
                 }
             });
-        run.metric_named("duplicate").unwrap()
+        run.metric_named("duplicated").unwrap()
     };
     assert_eq!(["", "enable.idempotence=true"].map(duplicates), [1, 0]);
 }

@@ -12,10 +12,6 @@ type Racks = BTreeMap<NodeId, String>;
 
 const CONTROLLERS_MAX: usize = 5;
 
-/// Earlier releases of Faultline gave assumed controllers the ids from this one on, and users'
-/// scripts have them.
-const FORMER_FIRST_ID: i32 = 9001;
-
 impl Draft {
     pub(super) fn complete_nodes(
         &mut self,
@@ -23,11 +19,9 @@ impl Draft {
         default_factor: usize,
     ) -> Result<(), String> {
         self.inventory.has_zookeeper = self.controllers.is_empty() && self.zookeepers > 0;
-        let racks =
-            Racks::from_iter(racks.iter().map(|(id, rack)| (self.present_name(*id), rack.clone())));
-        self.complete_brokers(&racks, default_factor)?;
-        self.complete_controllers(&racks)?;
-        self.complete_racks(&racks)?;
+        self.complete_brokers(racks, default_factor)?;
+        self.complete_controllers(racks)?;
+        self.complete_racks(racks)?;
         self.apply_observers();
         self.complete_states();
         Ok(())
@@ -39,11 +33,6 @@ impl Draft {
 
     fn is_known(&self, id: NodeId) -> bool {
         self.brokers.contains_key(&id) || self.controllers.contains_key(&id)
-    }
-
-    fn present_name(&self, id: NodeId) -> NodeId {
-        let mut former = (FORMER_FIRST_ID..).zip(self.voter_role().names()).take(CONTROLLERS_MAX);
-        former.find(|(number, _)| id == *number && !self.is_known(id)).map_or(id, |(_, name)| name)
     }
 
     fn complete_brokers(&mut self, racks: &Racks, default_factor: usize) -> Result<(), String> {
