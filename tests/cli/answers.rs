@@ -61,7 +61,7 @@ pub fn shell(line: &str, directory: impl AsRef<Path>) -> Output {
     Command::new("sh")
         .args(["-c", &line, env!("CARGO_BIN_EXE_faultline")])
         .env("LC_ALL", "C")
-        .current_dir(directory)
+        .current_dir(&directory)
         .output()
         .unwrap()
 }

@@ -45,7 +45,8 @@ fn every_file_of_a_hostile_folder_gets_one_harmless_row() {
     let csv = "file,result,min.insync.replicas,unclean.leader.election.enable,reason\n\
         '=1+1,rejected,,,line 1 is not UTF-8. Save the file as UTF-8\n\
         in/ada/a.toml,pass,2,false,\n\
-        \"in/b\"\",pass\u{fffd}\u{fffd}=1\",rejected,,,line 1 is not UTF-8. Save the file as UTF-8\n\
+        \"in/b\"\",pass\u{fffd}\u{fffd}=1\",rejected,,,line 1 is not UTF-8. \
+        Save the file as UTF-8\n\
         in/command,rejected,,,`workload.2.command` may not be added\n\
         in/huge,rejected,,,it has more than 262144 bytes\n\
         in/link,rejected,,,it is not a regular file\n\

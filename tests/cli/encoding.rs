@@ -129,8 +129,8 @@ fn a_long_text_is_read_whole() {
 fn a_file_beyond_its_limit_is_refused_unread() {
     let here = directory_with(&format!("{SCENARIO}properties = 'big'"));
     for (line, kind, limit) in [
-        ("faultline run big", FileKind::Scenario, "16 MiB"),
-        ("faultline new --from big", FileKind::Scenario, "16 MiB"),
+        ("faultline run big", FileKind::Scenario, "2 MiB"),
+        ("faultline new --from big", FileKind::Scenario, "2 MiB"),
         ("faultline run mine.toml", FileKind::Properties, "4 MiB"),
         ("faultline check big", FileKind::History, "4096 MiB"),
     ] {

@@ -573,7 +573,8 @@ fn a_lesson_is_a_page_and_a_scenario_to_change() {
 fn sigterm_ends_a_long_run_at_once() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let text = "# A year.\ntopic = [{ name = 't', replication-factor = 3 }]\n\
-        workload = [{ kind = 'produce', topic = 't', records = 300000, rate = 0.01, acks = 'all' }]";
+        workload = [{ kind = 'produce', topic = 't', records = 300000, rate = 0.01, \
+        acks = 'all' }]";
     write(dir.path(), "a.toml", text);
     let mut command = Command::new("timeout");
     command.args([

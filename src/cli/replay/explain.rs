@@ -25,6 +25,9 @@ pub struct Explained {
     variant: IndexMap<String, String>,
     seed: u64,
     digest: String,
+    /// What was ignored or assumed when the scenario's files were read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
     /// It is left out if one record or transaction was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     answer: Option<AnswerJson>,
@@ -111,6 +114,7 @@ impl<'a> Told<'a> {
             variant: saved.variant.clone(),
             seed: saved.seed,
             digest: report.recording.digest.clone(),
+            notes: report.notes.clone(),
             answer: if is_general(wanted) { Some(answer(&report, language)) } else { None },
             left_out: all - explanations.len(),
             explanations,

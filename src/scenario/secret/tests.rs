@@ -2,6 +2,7 @@ use super::*;
 use crate::{parse, render};
 
 const HEAD: &str = "# A claim.\nduration = '5s'\n[[topic]]\nname = 'orders'\n\
+    replication-factor = 3\n\
     [[workload]]\nkind = 'application'\ntopic = 'orders'\nprogram = 'shop'\n";
 
 fn scenario(keys: &str) -> Scenario {

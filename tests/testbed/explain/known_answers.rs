@@ -815,7 +815,7 @@ fn only_the_anomalies_of_sends_and_logs_are_checked_beside_a_share_group() {
     assert_eq!(checked(member("", "")).len(), Anomaly::ALL.len());
     assert_eq!(
         Vec::from_iter(checked(share_member("", ""))).join(" "),
-        "G0 G0-process G0-realtime duplicated int-nonmonotonic-send int-send-skip lost-latest \
+        "G0 G0-process G0-realtime duplicate int-nonmonotonic-send int-send-skip lost-latest \
          lost-write nonmonotonic-send unseen"
     );
 }

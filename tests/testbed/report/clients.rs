@@ -76,7 +76,8 @@ fn a_partition_with_the_name_of_a_client_gets_no_group() {
 
 #[test]
 fn a_target_keeps_the_bare_name() {
-    let never = "[[fault]]\nwhen = 'isr(orders-0).size == 1'\ndo = 'pause'\ntarget = 'client(consumer-1)'\nfor = '1s'";
+    let never = "[[fault]]\nwhen = 'isr(orders-0).size == 1'\ndo = 'pause'\n\
+        target = 'client(consumer-1)'\nfor = '1s'";
     let text =
         SCENARIO.replace("TOPIC", "orders").replace("topic = [", "duration = '40s'\ntopic = [");
     let (run, _) = play(&(text + &never));

@@ -149,7 +149,7 @@ fn the_report_on_deleted_records_costs_no_more_than_a_few_runs() {
 /// Each of these reads events for a reason of its own. Everything else asks the timeline.
 #[test]
 fn only_the_known_parts_read_events() {
-    const READERS: [&str; 17] = [
+    const READERS: [&str; 18] = [
         // It compares an exported trace with a new one.
         "cli/replay/compare.rs",
         // It proves from the brokers' own events that an incident has happened.
@@ -162,6 +162,8 @@ fn only_the_known_parts_read_events() {
         "explain/account/witness.rs",
         // It reads the starts, stops and elections of servers, which a large run keeps too.
         "explain/account/series/servers.rs",
+        // It reads the ends and starts of members, which a large run keeps too.
+        "explain/account/series/mod.rs",
         // It restores all events, to list the commits.
         "library/history.rs",
         "check/trace/",

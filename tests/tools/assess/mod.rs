@@ -109,7 +109,8 @@ fn an_all_clear_covers_only_what_was_simulated_as_given() {
         .json();
     assert_eq!(tmpfs["classes"][0]["lost_ms"], json!({ "last-replica": null, "all-power": null }));
     let short = assess(
-        "short-retention.properties --racks 1=a,2=b,3=c,controller-A=a,controller-B=b,controller-C=c",
+        "short-retention.properties \
+         --racks 1=a,2=b,3=c,controller-A=a,controller-B=b,controller-C=c",
     );
     let short = short.says(0, &["as short as 7 s"]).json();
     assert_eq!(

@@ -190,8 +190,8 @@ pub enum Change {
     Owns(Name, Vec<Name>),
 }
 
-/// Why a broker could become the leader (`PartitionChangeBuilder.electAnyLeader`). `words.*.json` of
-/// the player has a text under each name.
+/// Why a broker could become the leader (`PartitionChangeBuilder.electAnyLeader`). `words.*.json`
+/// of the player has a text under each name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Eligibility {

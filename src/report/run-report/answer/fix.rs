@@ -160,7 +160,8 @@ pub struct ListAnswer {
 }
 
 impl ListAnswer {
-    /// It `is_trade` if it lets an incident fail that did not before. `result` says what still fails.
+    /// It `is_trade` if it lets an incident fail that did not before. `result` says what still
+    /// fails.
     pub fn of(
         list: &SettingsList,
         is_trade: bool,

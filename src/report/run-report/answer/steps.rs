@@ -101,8 +101,9 @@ impl Steps {
 }
 
 impl Comparison {
-    /// `runs` are those without and with the change, on the same seed. `remarks` say what the change
-    /// costs, and what still fails. A page has them elsewhere, but the Markdown is pasted alone.
+    /// `runs` are those without and with the change, on the same seed. `remarks` say what the
+    /// change costs, and what still fails. A page has them elsewhere, but the Markdown is pasted
+    /// alone.
     pub(crate) fn of(
         steps: &Steps,
         runs: Option<[&CheckedRun; 2]>,

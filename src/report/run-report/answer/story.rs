@@ -101,7 +101,7 @@ impl super::Answer {
     ) -> Story {
         let mut story = Story::of(run, all, &self.results, language);
 
-        // A reader who compares variants also wants the reason for a wait, which is often their price.
+        // A reader who compares variants also wants the reason for a wait. It is often their price.
         let is_compared = all.iter().any(|other| other.label != run.label);
         let about = qualifiers(run, all, &self.results, language);
         if story.why.is_none() && is_compared && run.conclusion.verdict != Verdict::Panicked {
