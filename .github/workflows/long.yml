@@ -11,7 +11,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   # Nobody waits for this workflow, so it takes the full sweeps and not a sample.
   FAULTLINE_LONG: all
 

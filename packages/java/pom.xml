@@ -4,7 +4,7 @@
   <artifactId>faultline-junit</artifactId>
   <!-- `cargo xtask dist` builds a copy of this folder, with the programs and the version of Cargo.toml. -->
   <version>0-SNAPSHOT</version>
-  <name>Faultline for JUnit 5</name>
+  <name>Faultline for JUnit 6</name>
   <description>Kafka brokers that a test can break</description>
   <licenses>
     <license>
@@ -13,15 +13,14 @@
     </license>
   </licenses>
   <properties>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>5.11.4</version>
+      <version>6.1.3</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>

@@ -165,7 +165,7 @@ fn a_scenario_may_reach_each_limit_and_is_refused_beyond_it() {
 
         let beyond = if is_minimum { limit - 1 } else { limit + 1 };
         for text in scenarios_with(subject, beyond) {
-            let error = parse("a", "a.toml", &text).err().expect(subject);
+            let error = parse("a", "a.toml", &text).expect_err(subject);
             let message = &error.diagnostics[0].message;
             let mut numbers = message.split(|letter: char| !letter.is_ascii_digit());
             assert!(numbers.contains(&limit.to_string().as_str()), "{subject}: {message}");

@@ -1,6 +1,6 @@
 module mail
 
-go 1.26.0
+go 1.27.0
 
 require github.com/twmb/franz-go v1.22.4
 

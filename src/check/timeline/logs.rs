@@ -314,7 +314,7 @@ impl Replica {
 impl Holdings {
     /// Who held the record at `offset` of the batch that a leader appended at event `appended`, and
     /// when.
-    pub fn of(&self, batch: &BatchInfo, offset: Offset, appended: usize) -> SmallVec<[Holding; 3]> {
+    pub fn of(&self, batch: &BatchInfo, offset: Offset, appended: usize) -> SmallVec<Holding, 3> {
         let all = self.batches.get(&key(batch)).into_iter().flatten();
         all.filter(|holding| holding.gained.event >= appended)
             .map(|holding| holding.of_record(offset))

@@ -11,7 +11,7 @@ use faultline_world::name::Name;
 use indexmap::{IndexMap, IndexSet};
 use itertools::Itertools as _;
 use rustc_hash::FxBuildHasher;
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 
 use crate::retention::{EventFilter, Routine};
 
@@ -40,7 +40,7 @@ struct Stream {
 impl PackedEvents {
     pub fn push(&mut self, partition: Name, number: usize, event: &TraceEvent) {
         let mut pattern = TraceEvent { at: Time::ZERO, ..event.clone() };
-        let mut numbers = SmallVec::<[i64; 16]>::new();
+        let mut numbers = SmallVec::<i64, 16>::new();
         swap_numbers(&mut pattern, &mut |number| {
             numbers.push(number);
             0
@@ -168,11 +168,11 @@ fn swap_observed(observation: &mut Observation, swap: &mut impl FnMut(i64) -> i6
 
 /// Swaps each item of a list, and gives the list a new length. Packing sees the items and leaves
 /// the list empty. Unpacking starts with that empty list, and fills `length` blank items.
-fn swap_list<A: Array<Item: Clone>>(
-    list: &mut SmallVec<A>,
+fn swap_list<T: Clone, const N: usize>(
+    list: &mut SmallVec<T, N>,
     length: usize,
-    blank: A::Item,
-    mut swap_item: impl FnMut(&mut A::Item),
+    blank: T,
+    mut swap_item: impl FnMut(&mut T),
 ) {
     list.resize(length.max(list.len()), blank);
     for item in &mut *list {

@@ -108,7 +108,7 @@ pub enum TraceKind {
     BatchSent {
         partition: Name,
         crc: u32,
-        values: SmallVec<[u64; 2]>,
+        values: SmallVec<u64, 2>,
         attempt: u32,
         broker: BrokerId,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

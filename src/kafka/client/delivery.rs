@@ -34,7 +34,7 @@ pub struct RecordHeader {
 pub struct RecordId(pub u64);
 
 /// The records of a batch, in order. Up to two need no allocation.
-pub type RecordIds = SmallVec<[RecordId; 2]>;
+pub type RecordIds = SmallVec<RecordId, 2>;
 
 /// The outcome of a send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

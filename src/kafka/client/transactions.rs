@@ -477,7 +477,7 @@ impl Transactions {
                     .with_group_id(GroupId(StrBytes::from_string(group.group_id.clone())))
                     .with_producer_id(producer_id)
                     .with_producer_epoch(epoch)
-                    .with_generation_id(group.generation_id)
+                    .with_generation_id_or_member_epoch(group.generation_id)
                     .with_member_id(StrBytes::from_string(group.member_id.clone()))
                     .with_group_instance_id(
                         group.group_instance_id.clone().map(StrBytes::from_string),

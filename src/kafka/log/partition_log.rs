@@ -423,7 +423,7 @@ impl Log {
         Ok(Appended {
             base_offset: header.base_offset,
             last_offset: header.last_offset(),
-            batches: Batches::from_buf([header.info()]),
+            batches: Batches::from([header.info()]),
             sequences: slot.map(|_| header.sequences()),
             flushed_to: flushed_to?,
             log_append_time,

@@ -180,8 +180,8 @@ impl TransactionIndex {
     pub fn open(disk: &Disk, path: &str) -> io::Result<TransactionIndex> {
         let file = disk.open(path)?;
         let bytes = file.read_at(0, file.len() as usize)?;
-        let entries =
-            bytes.chunks_exact(AbortedTransaction::BYTES).map(AbortedTransaction::decode).collect();
+        let (whole, _) = bytes.as_chunks::<{ AbortedTransaction::BYTES }>();
+        let entries = whole.iter().map(|entry| AbortedTransaction::decode(entry)).collect();
         Ok(TransactionIndex { file: Some(file), entries, is_dirty: false })
     }
 

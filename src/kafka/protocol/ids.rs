@@ -33,14 +33,27 @@ macro_rules! id {
     };
 }
 
-id!(/** A record's position in a partition. */ #[derive(Default)] Offset(i64));
-id!(/** How often leadership of the partition has changed. -1: none known. */ LeaderEpoch(i32));
-id!(/** Version of a partition's state at the controller (ISR, leader). */ PartitionEpoch(i32));
+id!(
+    /** A record's position in a partition. */
+    #[derive(Default)]
+    Offset(i64)
+);
+id!(
+    /** How often leadership of the partition has changed. -1: none known. */
+    LeaderEpoch(i32)
+);
+id!(
+    /** Version of a partition's state at the controller (ISR, leader). */
+    PartitionEpoch(i32)
+);
 id!(
     /// One registration of a broker: the metadata offset of its RegisterBrokerRecord. -1: none.
     BrokerEpoch(i64)
 );
-id!(/** `node.id` of a broker or controller. */ BrokerId(i32));
+id!(
+    /** `node.id` of a broker or controller. */
+    BrokerId(i32)
+);
 
 impl Offset {
     pub const ZERO: Offset = Offset(0);

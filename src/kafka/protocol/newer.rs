@@ -1,6 +1,6 @@
-//! Versions of messages that `kafka-protocol` does not have yet, as their difference from the
-//! newest version that it has. Requests are read into the library's types, and responses written
-//! from them.
+//! The newest versions of some messages, as their difference from an older version. The brokers
+//! then handle one form, in which a topic has its name. Requests are read into the types of
+//! `kafka-protocol`, and responses written from them.
 
 use bytes::Bytes;
 use faultline_world::encode_pooled;
@@ -129,7 +129,7 @@ pub fn read_txn_offset_commit(
         .with_group_id(reader.get::<StrBytes>().into())
         .with_producer_id(reader.get::<i64>().into())
         .with_producer_epoch(reader.get())
-        .with_generation_id(reader.get())
+        .with_generation_id_or_member_epoch(reader.get())
         .with_member_id(reader.get())
         .with_group_instance_id(reader.get());
 

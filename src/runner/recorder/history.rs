@@ -141,7 +141,7 @@ impl RunState {
             process,
             EventType::Invoke,
             Function::Send,
-            Some(Value::Ops(Ops::from_buf([op]))),
+            Some(Value::Ops(Ops::from([op]))),
         );
     }
 
@@ -171,7 +171,7 @@ impl RunState {
         self.push(at, process.machine, what);
 
         let op = sent.micro_op(key, offset);
-        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from([op]))));
     }
 
     /// Records a send without an acknowledgement. `definite` means that the record was certainly
@@ -194,7 +194,7 @@ impl RunState {
 
         self.push(at, process.machine, trace);
         let op = sent.micro_op(key, None);
-        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from([op]))));
         self.history.edit_last().error = Some(error);
     }
 
@@ -395,13 +395,7 @@ impl RunState {
 
         self.event(at, process, EventType::Invoke, Function::Poll, None);
         let op = MicroOp::Poll { records: by_key };
-        self.event(
-            at,
-            process,
-            EventType::Ok,
-            Function::Poll,
-            Some(Value::Ops(Ops::from_buf([op]))),
-        );
+        self.event(at, process, EventType::Ok, Function::Poll, Some(Value::Ops(Ops::from([op]))));
     }
 
     /// A member of a group begins to read these partitions together with the others.

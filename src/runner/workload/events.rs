@@ -43,7 +43,7 @@ pub(crate) fn trace_of(attempt: Attempt, value_of: impl Fn(RecordId) -> Option<u
             topic_id: _,
             maybe_appended: _,
         } => {
-            let values: SmallVec<[u64; 2]> = ids.iter().copied().filter_map(value_of).collect();
+            let values: SmallVec<u64, 2> = ids.iter().copied().filter_map(value_of).collect();
             TraceKind::BatchSent {
                 partition: partition.name,
                 crc,

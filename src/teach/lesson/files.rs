@@ -73,14 +73,14 @@ fn spans(files: &LogFiles, zero_ms: i64) -> Spans {
             }
             // An entry has 4 bytes of relative offset, and 4 bytes of file position.
             "index" => {
-                for entry in content.chunks_exact(8) {
+                for entry in content.as_chunks::<8>().0 {
                     let offset = Offset(base + big_endian(&entry[..4]));
                     add("index", offset, offset, big_endian(&entry[4..]).to_string());
                 }
             }
             // An entry has 8 bytes of timestamp, and 4 bytes of relative offset.
             "timeindex" => {
-                for entry in content.chunks_exact(12) {
+                for entry in content.as_chunks::<12>().0 {
                     let offset = Offset(base + big_endian(&entry[8..]));
                     add("time-index", offset, offset, seconds(big_endian(&entry[..8])));
                 }

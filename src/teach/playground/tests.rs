@@ -145,7 +145,9 @@ fn an_address_holds_the_scenario() {
         let bits: Vec<u8> =
             sextets.flat_map(|sextet| (0..6).rev().map(move |bit| sextet >> bit & 1)).collect();
         let bytes: Vec<u8> = bits
-            .chunks_exact(8)
+            .as_chunks::<8>()
+            .0
+            .iter()
             .map(|bits| bits.iter().fold(0, |byte, bit| byte << 1 | bit))
             .collect();
         let mut read = String::new();

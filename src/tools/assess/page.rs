@@ -173,7 +173,7 @@ impl Assessment {
         let date = self
             .inventory
             .dated
-            .and_then(|seconds| chrono::DateTime::from_timestamp(seconds as i64, 0));
+            .and_then(|seconds| jiff::Timestamp::from_second(seconds as i64).ok());
         let actions = self
             .actions
             .iter()
@@ -201,7 +201,7 @@ impl Assessment {
             standing => Value::from(Serde(self.standing)),
             verdict => words(self.verdict()),
             date => words(say!("dated", date =
-                date.map(|date| date.format("%F %R UTC").to_string()))),
+                date.map(|date| date.strftime("%F %R UTC").to_string()))),
             findings => words(Text::paragraph(self.findings())),
             reservations => words(Text::paragraph(self.reservations())),
             not_looked_at => self.restarts.not_looked_at.get(language),

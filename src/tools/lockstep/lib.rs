@@ -318,7 +318,8 @@ pub fn enter() {
 }
 
 fn send(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
-    let mut bytes = postcard::to_extend(message, vec![0; 4])
+    let mut bytes = vec![0; 4];
+    postcard::to_extend(message, &mut bytes)
         .map_err(|error| io::Error::other(error.to_string()))?;
     let length = bytes.len() as u32 - 4;
     bytes[..4].copy_from_slice(&length.to_le_bytes());

@@ -116,14 +116,14 @@ fn batch_of_bytes(bytes: usize) -> Bytes {
 }
 
 fn bare_append(batch: &Bytes, memory: &mut [u8]) {
-    for place in memory.chunks_exact_mut(BATCH_BYTES) {
+    for place in memory.as_chunks_mut::<BATCH_BYTES>().0 {
         place.copy_from_slice(batch);
         black_box(batch::checked(place, true).expect("the batch is whole"));
     }
 }
 
 fn bare_scan(memory: &[u8]) {
-    for place in memory.chunks_exact(BATCH_BYTES) {
+    for place in memory.as_chunks::<BATCH_BYTES>().0 {
         black_box(batch::checked(place, true).expect("the batch is whole"));
     }
 }

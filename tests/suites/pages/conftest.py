@@ -3,7 +3,7 @@
     tests/suites/pages/install
     target/pages-venv/bin/pytest tests/suites/pages [-k NAME] [--module=FILE] [--pictures=DIR]
 
-Needs Python 3.10 and Chromium. $FAULTLINE is the program [default: target/release/faultline], and
+Needs Python 3.15 and Chromium. $FAULTLINE is the program [default: target/release/faultline], and
 the xtask beside it writes the site. A page is written when the first test asks for it.
 """
 

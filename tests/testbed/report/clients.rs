@@ -80,7 +80,7 @@ fn a_target_keeps_the_bare_name() {
         target = 'client(consumer-1)'\nfor = '1s'";
     let text =
         SCENARIO.replace("TOPIC", "orders").replace("topic = [", "duration = '40s'\ntopic = [");
-    let (run, _) = play(&(text + &never));
+    let (run, _) = play(&(text + never));
 
     let text = text_of(&run, Language::English);
     assert!(text.contains("client(consumer-1)"), "{text}");

@@ -34,7 +34,7 @@ pub(crate) struct Log<'a> {
     /// For each key, the committed copies of its records. See `history::removals`.
     pub successors: OnceCell<FxHashMap<Name, Vec<(Offset, EventId)>>>,
     /// For each value, its copies in the order of their appends.
-    pub(super) by_value: OnceCell<FxHashMap<u64, SmallVec<[Stored; 1]>>>,
+    pub(super) by_value: OnceCell<FxHashMap<u64, SmallVec<Stored, 1>>>,
 }
 
 pub(super) struct Commit {
@@ -96,20 +96,20 @@ impl<'a> Log<'a> {
     }
 
     /// The appends that cover an offset, the latest first.
-    pub fn appends_at(&self, offset: Offset) -> SmallVec<[&Append; 2]> {
+    pub fn appends_at(&self, offset: Offset) -> SmallVec<&Append, 2> {
         let end = self.appends.partition_point(|append| append.batch.base_offset <= offset);
         let near = self.appends[..end]
             .iter()
             .rev()
             .take_while(|append| offset - append.batch.base_offset <= self.longest_batch);
-        let mut found: SmallVec<[&Append; 2]> =
+        let mut found: SmallVec<&Append, 2> =
             near.filter(|append| offset <= append.batch.last_offset && !append.is_marker).collect();
         found.sort_by_key(|append| std::cmp::Reverse(append.event));
         found
     }
 
     /// The appends that may have put a value at an offset, the latest first. Usually there is one.
-    pub fn copies(&self, value: u64, offset: Offset) -> SmallVec<[&Append; 2]> {
+    pub fn copies(&self, value: u64, offset: Offset) -> SmallVec<&Append, 2> {
         let Some(record) = self.records.get(&value) else { return SmallVec::new() };
         let mut copies = self.appends_at(offset);
         copies.retain(|append| self.may_have_written(append, record, offset));
@@ -158,7 +158,7 @@ impl<'a> Log<'a> {
     /// Every copy of every record, in no order. A changed batch is known only where a client has
     /// seen its records.
     pub fn all_copies(&self) -> Vec<(u64, Offset, &Append)> {
-        let mut by_crc: FxHashMap<u32, SmallVec<[&Append; 1]>> = FxHashMap::default();
+        let mut by_crc: FxHashMap<u32, SmallVec<&Append, 1>> = FxHashMap::default();
         for append in &self.appends {
             by_crc.entry(append.batch.crc).or_default().push(append);
         }
@@ -180,12 +180,12 @@ impl<'a> Log<'a> {
         copies
     }
 
-    pub(super) fn copies_by_value(&self) -> FxHashMap<u64, SmallVec<[Stored; 1]>> {
+    pub(super) fn copies_by_value(&self) -> FxHashMap<u64, SmallVec<Stored, 1>> {
         let mut all = self.all_copies();
         all.sort_by_key(|(value, offset, append)| (append.event, *offset, *value));
         all.dedup_by_key(|(value, offset, append)| (append.event, *offset, *value));
 
-        let mut by_value = FxHashMap::<u64, SmallVec<_>>::default();
+        let mut by_value = FxHashMap::<u64, SmallVec<_, 1>>::default();
         for (value, offset, append) in all {
             by_value.entry(value).or_default().push(Stored::of(offset, append))
         }

@@ -51,8 +51,8 @@ impl Stored {
 #[derive(Default)]
 pub(crate) struct Record<'a> {
     /// Members of a group may write a value again, so there can be several.
-    pub sends: SmallVec<[Send; 1]>,
-    pub attempts: SmallVec<[Attempt; 1]>,
+    pub sends: SmallVec<Send, 1>,
+    pub attempts: SmallVec<Attempt, 1>,
     /// The offset that its producer was told last, and when.
     pub acknowledged: Option<(Offset, EventId)>,
     /// The offset at which its application believes it to be, after a send or a transaction that

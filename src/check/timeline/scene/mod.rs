@@ -364,7 +364,7 @@ fn offsets(trace: &Trace, focus: &Focus) -> (Offset, Offset, Offset) {
 }
 
 /// The values of every batch of a partition, by its CRC.
-type Values = FxHashMap<u32, SmallVec<[u64; 2]>>;
+type Values = FxHashMap<u32, SmallVec<u64, 2>>;
 
 fn values(trace: &Trace, wanted: &TopicPartition) -> Values {
     let mut by_crc = Values::default();

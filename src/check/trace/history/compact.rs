@@ -440,7 +440,7 @@ impl<'a> Operation<'a> {
             Body::Poll(poll) => (poll.op(), poll.committed.clone()),
         };
 
-        let value = op.map(|op| Value::Ops(Ops::from_buf([op])));
+        let value = op.map(|op| Value::Ops(Ops::from([op])));
         Cow::Owned(HistoryEvent {
             index,
             time,

@@ -92,7 +92,7 @@ impl MicroOp {
 }
 
 /// The micro-operations of an event: nearly always one, which takes no allocation.
-pub type Ops = SmallVec<[MicroOp; 1]>;
+pub type Ops = SmallVec<MicroOp, 1>;
 
 /// The keys whose assignment changed while an operation ran.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

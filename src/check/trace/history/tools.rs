@@ -450,7 +450,7 @@ fn printed(
                     None => known.partition_of(&topic, &payload),
                 };
                 let kind = if offset.is_some() { EventType::Ok } else { EventType::Info };
-                let sent = Value::Ops(Ops::from_buf([MicroOp::send(key, payload, offset)]));
+                let sent = Value::Ops(Ops::from([MicroOp::send(key, payload, offset)]));
                 events.push(HistoryEvent {
                     error: error.as_deref().map(crate::OperationError::parse),
                     ..event(kind, Function::Send, Some(sent))
@@ -463,7 +463,7 @@ fn printed(
                     read.insert(key);
                     records.entry(key).or_default().push((Some(seen.offset), seen.payload));
                 }
-                let polled = Value::Ops(Ops::from_buf([MicroOp::Poll { records }]));
+                let polled = Value::Ops(Ops::from([MicroOp::Poll { records }]));
                 events.push(event(EventType::Ok, Function::Poll, Some(polled)));
             }
             What::Committed(offsets) => {
@@ -517,7 +517,7 @@ pub fn tell_apart(events: &mut Vec<HistoryEvent>) {
         if ops.is_empty() {
             return true;
         }
-        ops.retain(|op| match op {
+        ops.retain_mut(|op| match op {
             MicroOp::Send { key, value, offset, .. } => rename(*key, value, *offset),
             MicroOp::Poll { records } => {
                 for (key, records) in records {
@@ -650,12 +650,12 @@ mod tests {
     #[test]
     fn equal_payloads_are_told_apart_by_their_offsets() {
         let sent =
-            |offset| Some(Value::Ops(Ops::from_buf([MicroOp::send("x-0", "paid".into(), offset)])));
+            |offset| Some(Value::Ops(Ops::from([MicroOp::send("x-0", "paid".into(), offset)])));
         let records = Records::from_iter([(
             "x-0".into(),
             vec![(Some(0), "paid".into()), (Some(4), "paid".into())],
         )]);
-        let polled = Some(Value::Ops(Ops::from_buf([MicroOp::Poll { records }])));
+        let polled = Some(Value::Ops(Ops::from([MicroOp::Poll { records }])));
         let event = |kind, f, value| HistoryEvent::new(0, kind, f, value);
         let mut events = vec![
             event(EventType::Ok, Function::Send, sent(Some(0))),

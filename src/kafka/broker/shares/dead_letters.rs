@@ -165,8 +165,8 @@ impl Shares {
 }
 
 fn produce_request(Key { topic_id: id, index }: Key, records: Bytes) -> ProduceRequest {
-    let partitions = Few::from_buf([PartitionData { index, records: Some(records) }]);
-    let topics = Few::from_buf([TopicData { topic: TopicName::default(), id, partitions }]);
+    let partitions = Few::from([PartitionData { index, records: Some(records) }]);
+    let topics = Few::from([TopicData { topic: TopicName::default(), id, partitions }]);
     let timeout_ms = millis_of(REQUEST_TIMEOUT);
     ProduceRequest { transactional_id: None, acks: -1, timeout_ms, topics }
 }

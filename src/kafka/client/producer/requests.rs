@@ -299,7 +299,7 @@ impl Producer {
             match topics.iter_mut().find(|topic| topic.topic == *name) {
                 Some(topic) => topic.partitions.push(data),
                 None => {
-                    let partitions = Few::from_buf([data]);
+                    let partitions = Few::from([data]);
                     topics.push(TopicData { topic: name.clone(), id, partitions });
                 }
             }

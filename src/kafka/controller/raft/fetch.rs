@@ -205,7 +205,7 @@ impl Controller {
 
         let topic = FetchedTopic { name: metadata_topic(), id: wanted.topic_id, partitions: 1 };
         let response = FetchResponse {
-            topics: Few::from_buf([topic]),
+            topics: Few::from([topic]),
             partitions: vec![partition],
             ..FetchResponse::default()
         };

@@ -110,7 +110,7 @@ impl Shard {
         });
         let committer = Committer {
             member_id: &request.member_id,
-            generation: request.generation_id,
+            generation: request.generation_id_or_member_epoch,
             instance_id: request.group_instance_id.as_ref(),
             is_transactional: true,
         };
@@ -123,7 +123,7 @@ impl Shard {
             }
             error => error,
         })?;
-        self.observe_commit(group, request.generation_id);
+        self.observe_commit(group, request.generation_id_or_member_epoch);
 
         let mut records = Vec::new();
         let response = transactional_commit_response(request, |topic, partition| {

@@ -44,7 +44,7 @@ pub enum DecodeError {
 }
 
 /// An array that usually has one element, which it stores without an allocation.
-pub type Few<T> = SmallVec<[T; 1]>;
+pub type Few<T> = SmallVec<T, 1>;
 
 /// Implements [`Field`] for each type from two closures: one reads and one writes.
 macro_rules! scalars {
@@ -135,7 +135,7 @@ macro_rules! arrays {
 
 arrays! {
     Vec: Vec::from;
-    Few: Few::from_buf;
+    Few: Few::from;
 }
 
 impl<T, C: Field<T>> Field<Option<Vec<T>>> for Option<Vec<C>> {

@@ -415,7 +415,7 @@ mod tests {
             records,
             ..PartitionResponse::error(0, ErrorCode::UnknownServerError)
         };
-        let topics = Few::from_buf([FetchedTopic {
+        let topics = Few::from([FetchedTopic {
             name: TopicName::default(),
             id: Uuid::nil(),
             partitions: 2,

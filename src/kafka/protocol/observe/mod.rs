@@ -69,7 +69,7 @@ impl From<(Offset, Offset, LeaderEpoch, u32)> for BatchInfo {
 }
 
 /// The batches of one append. There is usually one.
-pub type Batches = SmallVec<[BatchInfo; 1]>;
+pub type Batches = SmallVec<BatchInfo, 1>;
 
 /// The idempotent producer of a batch, and its sequences. Saved as `[producer id, epoch, first,
 /// last]`.

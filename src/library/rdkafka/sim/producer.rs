@@ -99,6 +99,7 @@ impl FromClientConfig for FutureProducer {
 
 impl FutureProducer {
     /// The queue is never full here, so its timeout has no effect.
+    #[expect(clippy::result_large_err, reason = "it has the signature of rdkafka")]
     pub async fn send<K, P, T>(
         &self,
         record: FutureRecord<'_, K, P>,

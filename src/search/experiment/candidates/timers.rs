@@ -150,7 +150,7 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
     let is_higher = |own: Option<&String>| own.and_then(|it| it.parse().ok()) > Some(value);
     let mut edit = Edit::new(place, key, &value.to_string());
     if place == Place::Cluster {
-        return Some(edit).filter(|_| is_higher(variant.cluster.config.entries().get(key)));
+        return is_higher(variant.cluster.config.entries().get(key)).then_some(edit);
     }
 
     for workload in &variant.workloads {

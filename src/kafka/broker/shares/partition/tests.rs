@@ -267,7 +267,9 @@ fn no_record_has_two_holders_or_returns_after_its_acceptance_and_all_finish() {
                         (case.begin(member, (offset, offset), kind), rng.random_bool(0.8));
                     case.end(write.expect("it holds the record"), is_stored);
                     held.retain(|of, _| *of != offset || !is_stored);
-                    accepted.extend(Some(offset).filter(|_| is_stored && kind == Accept));
+                    if is_stored && kind == Accept {
+                        accepted.insert(offset);
+                    }
                 }
             }
             let write = case.wait(rng.random_range(0..8));
