@@ -51,7 +51,8 @@ pub fn change(
     Ok((public(&text), scenario))
 }
 
-fn public(text: &str) -> String {
+/// The text of a scenario without any secret, and without the ignored keys, which may hold one.
+pub(crate) fn public(text: &str) -> String {
     let (text, _) = separate(&without_ignored_keys(text), &[]);
     text
 }

@@ -146,6 +146,9 @@ pub struct Search {
     name: String,
     file: String,
     text: String,
+    /// The notes on the user's files, whose ignored keys the text lacks.
+    #[serde(default)]
+    notes: Vec<String>,
     seed: u64,
     variants: Vec<usize>,
     options: Options,
@@ -255,6 +258,7 @@ pub fn explore(args: &ExploreArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         options: args.options(),
         name: scenario.name,
         file: scenario.file,
+        notes: scenario.notes,
     };
 
     let spinner = pool::spinner("running the scenario without added faults");
@@ -455,7 +459,7 @@ fn report(
     format: RunFormat,
     without_check_results: Exit,
 ) -> anyhow::Result<Exit> {
-    let notes = &faultline_scenario::parse(&search.name, &search.file, &search.text)?.notes;
+    let notes = &search.notes;
     let json = to_json(&Report { schema: SCHEMA, command: &search.command, notes, variants })?;
     out.write("report.json", &json)?;
     let witnesses = || variants.iter().flat_map(Explored::witnesses);

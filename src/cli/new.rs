@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use faultline_scenario::escape::printable;
-use faultline_scenario::{Needs, Shipped, separate};
+use faultline_scenario::{Needs, Shipped};
 
-use super::{Exit, print};
+use super::{Exit, choice, print};
 
 /// Write a commented starter scenario to edit and run.
 #[derive(Args, Debug)]
@@ -37,8 +37,7 @@ pub fn new(NewArgs { file, from }: NewArgs, shipped: Shipped) -> anyhow::Result<
             let source = shipped.find(&name)?;
             let needs = source.load()?.needs();
             let text = source.text().with_context(|| format!("cannot read {}", name.display()))?;
-            let (text, _) = separate(&text, &[]);
-            (text, needs)
+            (choice::public(&text), needs)
         }
         None => (include_str!("first.toml").to_owned(), Needs::default()),
     };

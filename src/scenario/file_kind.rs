@@ -105,7 +105,10 @@ impl FileKind {
             if let DecoderResult::Malformed(..) = result {
                 let line = text.matches('\n').count() + 1;
                 let name = decoder.encoding().name();
-                let message = format!("line {line} is not {name}. Save the file as UTF-8");
+                let mut message = format!("line {line} is not {name}. Save the file as UTF-8");
+                if self == FileKind::History {
+                    message += ", and let Kafka's tools print binary keys and values as text";
+                }
                 return Err(io::Error::new(ErrorKind::InvalidData, message));
             }
             if is_end {

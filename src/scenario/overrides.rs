@@ -231,6 +231,10 @@ fn edits_of(setting: &str) -> Result<Vec<Edit>, String> {
     }
 
     if let Some(value) = value.strip_suffix(" on the target") {
+        // An ignored key may hold a password, which the report would store with the setting.
+        if places_of(key).is_empty() {
+            return Err(why_unknown(key));
+        }
         return Ok(vec![Edit::new(Place::Remote, key, value)]);
     }
     if let Some(key) = key.strip_prefix("mirror.") {

@@ -72,7 +72,7 @@ pub fn missing_in_cluster(variant: &Variant) -> Option<String> {
     } else if variant.mirror.is_some() {
         "`[mirror]`: a second cluster, which only the model has"
     } else if variant.cluster.is_combined {
-        "`combined = true`: a broker and a controller in one JVM"
+        "a broker and a controller in one JVM, as `combined` or `process.roles` says"
     } else if variant.cluster.disk_bytes.is_some() {
         "a simulated disk for `disk-bytes`"
     } else if !variant.cluster.ephemeral.is_empty() {

@@ -252,6 +252,20 @@ fn a_note_is_in_every_form_of_the_answer() {
 }
 
 #[test]
+fn a_search_keeps_the_note_on_an_ignored_key_of_the_scenario() {
+    let ignored = "config = { 'num.replica.fetchers' = 2 }";
+    let here = directory_with(&QUIET.replace("properties = \"own.properties\"", ignored));
+
+    for search in
+        ["fuzz mine.toml --seeds 1 --no-shrink", "explore mine.toml --max-faults 1 --schedules 1"]
+    {
+        let output = shell(&format!("faultline {search} --jobs 1 --format json"), &here);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("num.replica.fetchers"), "{search}: {output:?}");
+    }
+}
+
+#[test]
 fn scenarios_with_one_name_have_different_names_in_junit() {
     let here = directory_with("");
     let quiet = QUIET.replace("properties = \"own.properties\"", "");

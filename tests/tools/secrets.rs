@@ -211,12 +211,28 @@ fn no_command_saves_a_secret_of_a_simulated_client() {
     for (line, code) in [
         ("run shop.toml --no-experiments", 1),
         ("run shop.toml --set ssl.key.password=s3same-set", 2),
+        ("new reports/copy --from shop.toml", 0),
         ("shrink shop.toml --time 1s", 1),
         ("fuzz shop.toml --seeds 1 --shard 1/1 --out reports/fuzzed", 0),
         ("explore shop.toml --max-faults 0 --shard 1/1 --out reports/explored", 0),
     ] {
         project.run(&format!("faultline {line}"), code);
     }
+}
+
+#[test]
+fn a_password_for_the_target_of_a_mirror_is_refused_unquoted() {
+    let mirror = include_str!("../../scenarios/lessons/14-mirror.toml");
+    let project = Project::new(tempfile::tempdir().unwrap(), mirror);
+    project.run("faultline run shop.toml --set 'ssl.key.password=s3same-set on the target'", 2);
+}
+
+#[test]
+#[ignore = "plays many schedules"]
+fn no_whole_search_saves_a_secret_of_a_simulated_client() {
+    let project = Project::new(tempfile::tempdir().unwrap(), LOSS);
+    project.run("faultline explore shop.toml --max-faults 0", 1);
+    project.run("faultline durability shop.toml", 0);
 }
 
 #[test]

@@ -426,6 +426,7 @@ fn own_cluster(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result
     let own = UserScenario {
         set_options,
         variant: choice.variant.clone(),
+        notes: whole.notes.clone(),
         ..UserScenario::new(&file, &text)
     };
     choice.variants(&whole)?;

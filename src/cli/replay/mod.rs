@@ -125,7 +125,7 @@ struct Replayed<T> {
     problems: Vec<Problem>,
     /// The scenarios of the report that have a problem.
     unrepeated: Vec<Unrepeated>,
-    /// It names both versions, if another one has written the report.
+    /// Says that another build has written the report, or may have.
     versions: Option<String>,
 }
 
@@ -324,9 +324,7 @@ impl<T> Replayed<T> {
     fn conclusion(&self) -> String {
         if !self.problems.is_empty() {
             let mut lines = self.problems.iter().map(Problem::to_string).collect_vec();
-            if let Some(versions) = &self.versions {
-                lines.push(format!("{versions}. Only that one can repeat these runs."));
-            }
+            lines.extend(self.versions.clone());
             lines.extend(self.unrepeated.iter().flat_map(Unrepeated::lines));
             return lines.join("\n");
         }

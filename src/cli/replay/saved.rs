@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::stored::StoredAnswer;
 use crate::admission::{admit, are_commands_allowed};
 use crate::choice::{self, Choice};
-use crate::{inform, schema};
+use crate::{inform, memory, schema};
 
 /// The runs that the command line asks for. There is at least one.
 #[derive(Default)]
@@ -240,13 +240,19 @@ impl Selection {
     }
 }
 
-/// Names both versions, if another one has written a report.
+/// Says that another build has written a report, or may have.
 pub fn other_version(of_report: &Version) -> Option<String> {
     let current = Version::current();
     if *of_report == current {
         return None;
     }
-    Some(format!("Faultline {of_report} wrote this report, and this is {current}"))
+    if of_report.build.is_none() && of_report.version == current.version {
+        return Some("This report does not name its build, which may be another one.".to_owned());
+    }
+    Some(format!(
+        "Faultline {of_report} wrote this report, and this is {current}. Only that one can repeat \
+         these runs."
+    ))
 }
 
 impl SavedRun {
@@ -270,10 +276,15 @@ fn input_of(saved: &SavedScenario) -> Result<Arc<Input>, String> {
     Ok(Arc::new(Input { scenario, text: saved.text.clone() }))
 }
 
+/// The error says why this build refuses the variant on this machine.
 fn variant_of(run: &SavedRun, scenario: &Scenario) -> Result<usize, String> {
     let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(&run.variant);
     let index = scenario.variants.iter().position(|variant| is_same(&variant.point));
-    index.ok_or_else(|| format!("it has no variant {}", run.variant_text()))
+    let index = index.ok_or_else(|| format!("it has no variant {}", run.variant_text()))?;
+
+    let variant = &scenario.variants[index];
+    memory::ensure_possible(scenario, variant).map_err(|error| error.to_string())?;
+    Ok(index)
 }
 
 /// Gives the admitted runs of a scenario the values that its report does not store. That may read

@@ -1,12 +1,14 @@
 //! Keeps a report useful when its runs cannot be repeated: tells what it stores of each run, and
 //! saves its scenario as a file.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use faultline_run_report::Verdict;
 use faultline_run_report::folder::OutputFolder;
 use faultline_scenario::escape::{file_name, printable};
 use faultline_scenario::{Needs, SavedScenario, separate};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::saved::SavedRun;
@@ -51,6 +53,9 @@ pub struct Unrepeated {
     refusal: Option<String>,
     /// `None` if the file could not be written.
     saved_as: Option<String>,
+    /// The variables and logins that a report of an earlier release has left out of it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    withheld: BTreeSet<String>,
     #[serde(skip)]
     needs: Needs,
 }
@@ -104,7 +109,8 @@ impl Unrepeated {
             }
         };
         let needs = scenario.parse().map(|scenario| scenario.needs()).unwrap_or_default();
-        Unrepeated { file: scenario.file.clone(), refusal, saved_as, needs }
+        let withheld = scenario.withheld.clone();
+        Unrepeated { file: scenario.file.clone(), refusal, saved_as, withheld, needs }
     }
 
     /// Says why it is refused, and how to get a new report.
@@ -115,7 +121,13 @@ impl Unrepeated {
             lines.push(format!("This build refuses the scenario {file}:\n{refusal}"));
         }
         if let Some(path) = &self.saved_as {
-            let step = if self.refusal.is_some() { "Correct it, and then make" } else { "Make" };
+            if !self.withheld.is_empty() {
+                let names = self.withheld.iter().map(|name| printable(name)).join(", ");
+                lines.push(format!("The report lacks these variables and logins: {names}."));
+            }
+
+            let is_whole = self.refusal.is_none() && self.withheld.is_empty();
+            let step = if is_whole { "Make" } else { "Correct it, and then make" };
             lines.push(format!("The scenario is saved as {path}. {step} a new report:"));
             lines.push(format!("  {}", self.needs.run_command(path)));
         }

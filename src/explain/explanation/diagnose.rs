@@ -5,6 +5,7 @@
 //! explanation.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use faultline_account::{
     Absence, Client, Extent, Harmed, HarmedRecord, Period, Servers, Symptom, Waiter,
@@ -77,7 +78,10 @@ fn same_harm(own: &Harmed, entries: &[&Harmed]) -> Option<SameHarm> {
     let alike = entries.iter().filter(|entry| harm_of(entry) == harm_of(own));
     let records = alike.flat_map(|entry| entry.records());
     let first = records.clone().min_by_key(|record| record.order)?;
-    Some(SameHarm { records: records.count() as u64, first: first.value })
+
+    // Several groups can skip or reprocess the same record.
+    let values = BTreeSet::from_iter(records.map(|record| record.value));
+    Some(SameHarm { records: values.len() as u64, first: first.value })
 }
 
 /// The records, or the part of a wait, that share a mode and its deciding event.

@@ -284,6 +284,10 @@ fn anomalies(run: &CheckedRun) -> BTreeMap<Anomaly, u64> {
         if let Some(CheckName::Anomaly(anomaly)) = expectation.check_name {
             anomalies.entry(anomaly).or_insert(0);
         }
+        // Schema 1 has this key whenever `lost` is expected.
+        if expectation.metric == Some(Metric::Lost) {
+            anomalies.entry(Anomaly::LostWrite).or_insert(0);
+        }
     }
     anomalies
 }

@@ -28,10 +28,12 @@ pub(super) fn is_secret_name(name: &str) -> bool {
         return true;
     }
 
+    // These are about the keys of records, as `key.serializer` and `--key-separator` are.
+    const OF_RECORDS: [&str; 4] = ["serializer", "deserializer", "converter", "separator"];
+
     let words = words_of(name);
     words.iter().enumerate().any(|(nth, word)| match word.as_str() {
-        // `key.serializer` is about the keys of records.
-        "key" | "keys" => nth > 0 || words.len() == 1,
+        "key" | "keys" => words.get(nth + 1).is_none_or(|next| !OF_RECORDS.contains(&&**next)),
         "pass" | "pwd" | "pw" | "apikey" | "authorization" => true,
         other => other.ends_with("token"),
     })

@@ -81,6 +81,13 @@ fn a_secret_becomes_a_variable_and_the_program_still_gets_it() {
 }
 
 #[test]
+fn a_name_that_begins_with_key_is_a_secret() {
+    let words = "'app', '--key-data=a', '--key-separator=b'";
+    let scenario = scenario(&format!("command = [{words}]\nenvironment = {{ KEY_PEM = 'c' }}"));
+    assert_eq!(scenario.needs().variables.into_iter().join(" "), "FAULTLINE_ARG_KEY_DATA KEY_PEM");
+}
+
+#[test]
 fn other_values_stay_and_no_string_is_expanded() {
     let words = "'sh', '-c', 'b --password=$PW --token \"$(cat t)\"', 'key.serializer=c', \
         'parse.key=true', '--no-password', '--fast', '${HOME}', 'http://secrets:80/a'";

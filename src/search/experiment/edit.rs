@@ -65,7 +65,8 @@ impl<'a> File<'a> {
     pub fn edited(&self, change: &Change, must_pass: bool) -> Option<Edited> {
         let own_expectations = &self.variant().expect;
         let text = self.text_with(change, if must_pass { own_expectations } else { &[] })?;
-        let mut scenario = faultline_scenario::parse(&self.own.name, &self.own.file, &text).ok()?;
+        let scenario = faultline_scenario::parse(&self.own.name, &self.own.file, &text).ok()?;
+        let mut scenario = scenario.with_secrets(&self.own.secrets());
 
         let changes_faults = change.procedure.is_some() || !change.alterations.is_empty();
         if !changes_faults && is_same(&scenario.variants[0], self.variant()) {
@@ -138,6 +139,7 @@ impl<'a> File<'a> {
         spellings.into_iter().multi_cartesian_product().find_map(|arguments| {
             let set = without_repeats(arguments.concat());
             let (_, whole) = with_overrides(self.whole, self.text, &set).ok()?;
+            let whole = whole.with_secrets(&self.own.secrets());
             let index = whole.variants.iter().position(|variant| is_same(variant, wanted))?;
             Some((set, whole, index))
         })
@@ -259,7 +261,8 @@ fn pin_variant(document: &mut DocumentMut, variant: &Variant) -> Option<()> {
         workload.contains_key("acks") || workload.contains_key("properties")
     };
     let has_own_acks = tables(document, "workload").iter().any(may_have_acks);
-    if has_own_acks && matrix.remove("acks").is_some() {
+    if has_own_acks && matrix.contains_key("acks") {
+        matrix.remove("acks");
         write_acks(document, variant)?;
     }
 

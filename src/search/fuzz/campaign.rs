@@ -80,6 +80,9 @@ pub struct UserScenario {
     /// Only the variants with these values run, such as `acks=1`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<String>,
+    /// The notes on the user's files, whose ignored keys the text lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl UserScenario {
@@ -90,11 +93,15 @@ impl UserScenario {
             text: text.to_owned(),
             set_options: String::new(),
             variant: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         let mut scenario = faultline_scenario::parse("own", &self.file, &self.text)?;
+        if !self.notes.is_empty() {
+            scenario.notes.clone_from(&self.notes);
+        }
         scenario.variants.retain(|variant| {
             faultline_scenario::label_has(&variant.label(), &self.variant.join(","))
         });

@@ -80,6 +80,7 @@ pub const SHORT: &[Suite] = &[
              -p faultline-testkit -- --include-ignored",
             "cargo test --profile $PROFILE --quiet --bin faultline-tools --bin xtask",
             "cargo test --profile $PROFILE --quiet --test tools",
+            "cargo test --profile $PROFILE --quiet --test tools -- --ignored secrets:: text::",
         ],
     },
     Suite {

@@ -3,6 +3,7 @@
 import json
 import random
 import re
+import tomllib
 from collections import defaultdict
 
 import pytest
@@ -227,6 +228,33 @@ def check_player(player, run, directory):
     check_counts(positions[-1], run, shows_all)
 
 
+def check_chart(page, run):
+    """Its counts are the metrics, and its longest outage is one at the precision shown."""
+    metrics = run["metrics"]
+    texts = page.locator("#incident svg:visible text").all_text_contents()
+    chart = "|".join(text.strip() for text in texts)
+
+    for harm in ["lost", "skipped", "duplicated", "reprocessed"]:
+        counts = re.findall(rf"\|{harm.capitalize()}\|(\d+) records?", chart)
+        assert [int(count) for count in counts] == ([metrics[harm]] if metrics[harm] else []), chart
+
+    outages = re.findall(r"\|Write outage\|(?:topic orders\|)?(\d+\.\d) s \(", chart)
+    if (metrics["write-outage"] or 0) >= 1000:
+        assert abs(float(outages[0]) * 1000 - metrics["write-outage"]) <= 50, chart
+
+
+def check_totals(page, run, partitions):
+    """A sentence about a partition's loss has all of it, unless it says "in this way"."""
+    text = page.locator("body").text_content()
+    totals = re.findall(r"Lost in orders-\d+: [^.]*?(\d+) records?", text)
+    totals += re.findall(r"In all, (\d+) records of orders-\d+ are lost", text)
+    counts = {int(total) for total in totals}
+
+    lost = run["metrics"]["lost"]
+    assert bool(counts) == bool(lost), counts
+    assert all(count == lost if partitions == 1 else count <= lost for count in counts), counts
+
+
 @pytest.mark.parametrize("name", LESSONS)
 def test_a_lesson_draws_its_runs(page, player, lessons, name, tmp_path):
     runs = runs_of(ROOT / f"scenarios/lessons/{name}.toml", tmp_path)
@@ -245,13 +273,8 @@ def test_a_report_draws_its_run(page, player, seed, tmp_path):
     visit(page, (tmp_path / "report/report.html").as_uri())
 
     check_player(player, run, tmp_path / "report")
-
-    # A sentence about a partition's loss has all of it, unless it says "in this way".
-    text = page.locator("body").text_content()
-    totals = re.findall(r"Lost in orders-\d+: [^.]*?(\d+) records", text)
-    totals += re.findall(r"In all, (\d+) records of orders-\d+ are lost", text)
-    if "partitions = 1\n        replication" in scenario.read_text():
-        assert {int(total) for total in totals} <= {run["metrics"]["lost"]}
+    check_chart(page, run)
+    check_totals(page, run, tomllib.loads(scenario.read_text())["topic"][0]["partitions"])
 
 
 def test_a_caption_introduces_each_client_once(page, player, loss_report):

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from views import SMALL_PHONE, box, current_address, visit
 
-ONLY_AN_OUTAGE = re.compile(r"^Write outage of \d+ s, nothing lost$")
+ONLY_AN_OUTAGE = re.compile(r"^Write outage of \d+\.\d s, nothing lost$")
 
 
 def partition(seconds, first, second):

@@ -25,6 +25,18 @@ def test_undo_takes_back_a_typed_edit_and_no_more(page, playground, typed):
     expect(playground.faults).to_have_count(1)
 
 
+def test_nothing_can_be_typed_while_a_click_is_about_to_replace_the_text(page, playground):
+    playground.open(seconds=2)
+
+    with playground.frozen():
+        page.locator("[name=rate]").fill("6")
+        page.keyboard.press("Enter")
+        expect(playground.editor).not_to_be_editable()
+        page.locator("[name=stop]").click()
+
+    expect(playground.editor).to_be_editable()
+
+
 def test_a_double_click_on_undo_stays_on_the_page(page, playground):
     playground.open(seconds=2)
     first = playground.scenario()

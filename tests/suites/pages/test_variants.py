@@ -97,6 +97,16 @@ def test_the_tabs_follow_the_player_and_its_address(page, fixed_report):
     expect(page.locator(".views :checked")).to_have_attribute("data-label", "acks=all")
 
 
+def test_a_time_in_the_details_leaves_the_tab_of_the_fix(page, player, fixed_report):
+    visit(page, fixed_report)
+    page.locator("#details section .fold > summary").first.click()
+    tab(page, "acks=0").click()
+    page.locator(".views label", has_text="with the fix").click()
+
+    page.locator(".account a:visible").first.click()
+    expect(player.text).to_be_in_viewport()
+
+
 def test_the_tabs_of_two_settings_are_all_in_sight_on_a_phone(page, tmp_path):
     faultline("run", "latest-skips-new-partition", "--no-experiments", "--out", ".", cwd=tmp_path)
     visit(page, (tmp_path / "report.html").as_uri(), width=390)

@@ -233,6 +233,11 @@ impl Account<'_> {
                 _ => {}
             }
         }
+
+        // At a failover, the members exit only to move to the target.
+        if let Some(failover_ms) = self.failover.as_ref().and_then(|failover| failover.at_ms) {
+            ends.retain(|end| end.at < Duration::from_millis(failover_ms));
+        }
         ends
     }
 

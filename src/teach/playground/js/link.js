@@ -10,8 +10,9 @@ import { say } from './words.js';
 /** Shows the scenario in the address. If there is none, the address gets that of the page. */
 export async function openLink() {
   const parts = location.hash.split('/').slice(2, 4).filter(Boolean);
-  const texts = await Promise.all(parts.map(unpack)).catch(() => null);
-  const [linked = current.text, homework = null] = texts ?? [];
+  // A link whose end was cut off can still have a whole scenario.
+  const [scenario, homework = null] = await Promise.all(parts.map(part => unpack(part).catch(() => null)));
+  const linked = scenario ?? current.text;
 
   // After a reload, the history also has a text that could not be run, and so never reached the address.
   const { depth = 0, text = linked } = entry() ?? {};
@@ -21,7 +22,7 @@ export async function openLink() {
   player.address = await addressOf(linked);
   if (linked === current.text) player.go(player.moment.at);
   else await run({ text: linked }, 'notRun');
-  if (!texts) notify(say('damaged'));
+  if (scenario === null) notify(say('damaged'));
   if (text !== linked && text === entry()?.text) run({ text, at: player.moment.at });
 }
 

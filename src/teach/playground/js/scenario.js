@@ -42,7 +42,15 @@ export function change(edit, at = player.moment.at) {
   const key = JSON.stringify(edit);
   if (pendingEdits.has(key)) return;
   pendingEdits.add(key);
-  edits = edits.then(() => run({ text: editor.value, edit, at }, 'notApplied')).finally(() => pendingEdits.delete(key));
+  // The edit replaces the text, and so would drop what is typed meanwhile.
+  editor.readOnly = true;
+  edits = edits
+    .then(() => run({ text: editor.value, edit, at }, 'notApplied'))
+    .catch(reportError)
+    .finally(() => {
+      pendingEdits.delete(key);
+      editor.readOnly = pendingEdits.size > 0;
+    });
 }
 
 /** Replaces the whole scenario, which can be undone too. @param {string} text @param {number} at */

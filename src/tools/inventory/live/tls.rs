@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use faultline_scenario::FileKind;
+use faultline_scenario::escape::shell_word;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
@@ -99,15 +100,16 @@ fn pem(config: &Config, keys: [&'static str; 4]) -> Outcome<Option<(&'static str
             .read(Path::new(value))
             .map_err(|error| format!("the file of `{key}` cannot be read ({error})"))?;
         if !text.contains("-----BEGIN ") {
+            let path = shell_word(value);
             let command = if keys == AUTHORITIES {
-                format!("keytool -list -rfc -keystore '{value}' > ca.pem")
+                format!("keytool -list -rfc -keystore {path} > ca.pem")
             } else if text.starts_with(JKS_MAGIC) {
                 format!(
-                    "keytool -importkeystore -srckeystore '{value}' -destkeystore client.p12 \
+                    "keytool -importkeystore -srckeystore {path} -destkeystore client.p12 \
                      -deststoretype PKCS12 && openssl pkcs12 -in client.p12 -nodes -out client.pem"
                 )
             } else {
-                format!("openssl pkcs12 -in '{value}' -nodes -out client.pem")
+                format!("openssl pkcs12 -in {path} -nodes -out client.pem")
             };
             return Err(format!(
                 "`{key}` is not a PEM file; convert JKS or PKCS12 with `{command}`, and name the \

@@ -30,6 +30,7 @@ addEventListener('hashchange', () => {
   if (!readAddress()) return;
   pause();
   drawRun(controls);
+  root.dispatchEvent(new Event('address'));
   root.scrollIntoView({ block: 'nearest' });
   revealText();
 });

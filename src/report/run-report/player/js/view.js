@@ -13,7 +13,8 @@ import { localized } from './words.js';
  *   time and that of the next one. The element fires a `moment` event when it changes.
  * @property {(at: number) => void} go Shows a time.
  * @property {(label: string) => boolean} select Shows the corresponding moment of another variant, if the player has it.
- *   The element fires a `variant` event when it shows another one. Within `[data-chooses-variant]`, it has no tabs.
+ *   The element fires a `variant` event when it shows another one, and `address` when it follows a link.
+ *   Within `[data-chooses-variant]`, it has no tabs.
  * @property {(tabs: Tab[], at?: number) => void} load Replaces the runs. Without a time, it shows that of the address.
  * @property {(at: number) => void} playTo Plays up to a time. For a viewer who wants no motion, it jumps there.
  * @property {() => void} pause Stops playing, and draws nothing again. The element has the class `playing` until then.
