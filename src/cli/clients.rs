@@ -7,6 +7,7 @@ use faultline_clients::{Case, Cell, INCIDENTS, Table, profiles};
 use faultline_config::ClientProfile;
 use faultline_run_report::SCHEMA;
 use faultline_run_report::folder::OutputFolder;
+use faultline_scenario::escape::printable_path;
 use itertools::Itertools as _;
 
 use super::pool;
@@ -93,7 +94,7 @@ pub fn clients(args: &ClientsArgs) -> anyhow::Result<Exit> {
     out.write("report.json", &json)?;
 
     print(&if args.format == HumanOrJson::Json { json } else { table.text(stdout_look()) })?;
-    inform(&format!("picture: {}", out.path_of("clients.svg").display()));
+    inform(&format!("picture: {}", printable_path(&out.path_of("clients.svg"))));
     let is_complete = table.cells.iter().all(|cell| cell.broken == 0);
     Ok(if is_complete { Exit::AsExpected } else { Exit::Broken })
 }

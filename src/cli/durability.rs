@@ -10,7 +10,7 @@ use faultline_durability::{Cluster, Depth, Durability, OnKafka, Plan, PlanError,
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::{SCHEMA, set_options};
 use faultline_runner::pool::lock;
-use faultline_scenario::escape::shell_word;
+use faultline_scenario::escape::{printable_path, shell_word};
 use faultline_scenario::{Shipped, Source};
 use faultline_teach::course::Course;
 
@@ -162,7 +162,7 @@ pub fn durability(args: &DurabilityArgs, shipped: Shipped) -> anyhow::Result<Exi
         HumanOrJson::Human => report.text(stdout_look()),
         HumanOrJson::Json => report.json(stdout_look().language),
     })?;
-    inform(&format!("picture: {}", args.out.join("durability.svg").display()));
+    inform(&format!("picture: {}", printable_path(&args.out.join("durability.svg"))));
     announce_report(&args.out.join("report.html"), args.open);
 
     if results.loses_as_written() {

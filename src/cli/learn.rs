@@ -9,6 +9,7 @@ use clap::Args;
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::page::opening_in;
 use faultline_scenario::Shipped;
+use faultline_scenario::escape::printable_path;
 use faultline_teach::chapter::Chapter;
 use faultline_teach::course::{self, Course};
 use faultline_teach::homework;
@@ -52,7 +53,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         print(&list(&course))?;
         if let Some(directory) = &args.out {
             write_course(directory, &course)?;
-            inform(&format!("lessons: {}", directory.join(course::INDEX).display()));
+            inform(&format!("lessons: {}", printable_path(&directory.join(course::INDEX))));
         }
         return Ok(Exit::AsExpected);
     };
@@ -105,7 +106,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         OutputFolder::current().write(&path, opening_in(stdout_look().language, &page))?;
     }
 
-    inform(&format!("lesson: {}", path.display()));
+    inform(&format!("lesson: {}", printable_path(&path)));
     if args.out.is_none() && io::stdout().is_terminal() {
         open_page(&path);
     }

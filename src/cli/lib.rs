@@ -53,6 +53,7 @@ use std::sync::OnceLock;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use faultline_run_report::{CheckedRun, Language, Look, Verdict, files};
+use faultline_scenario::escape::printable_path;
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
 use futures_util::future::select;
 use tokio::signal::unix::{SignalKind, signal};
@@ -457,7 +458,7 @@ fn exit_on_sigterm() {
 
 /// Says where the page of a report is, and opens it if the user has asked for that.
 pub fn announce_report(page: &Path, open: bool) {
-    inform(&format!("report: {}", page.display()));
+    inform(&format!("report: {}", printable_path(page)));
     if open {
         open_page(page);
     }

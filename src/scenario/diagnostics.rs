@@ -8,6 +8,7 @@ use itertools::Itertools as _;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use serde::Serialize;
 
+use crate::escape::printable;
 use crate::secret::masked;
 
 /// One error in a scenario file, with its place.
@@ -83,7 +84,8 @@ fn count(diagnostics: usize) -> String {
 impl ScenarioError {
     /// Returns the error for a file that could not be read.
     pub(super) fn unreadable(file: &str, error: &std::io::Error) -> ScenarioError {
-        let diagnostic = Diagnostic::new(None, format!("{file} cannot be read: {error}"));
+        let diagnostic =
+            Diagnostic::new(None, format!("{} cannot be read: {error}", printable(file)));
         ScenarioError {
             file: file.to_owned(),
             diagnostics: vec![diagnostic],
@@ -126,7 +128,7 @@ impl ScenarioError {
             return None;
         }
 
-        let message = format!("{}:{line}:{column}: {message}", self.file);
+        let message = format!("{}:{line}:{column}: {message}", printable(&self.file));
         Some(Diagnostic { message, span: None, ..diagnostic.clone() })
     }
 }
@@ -217,7 +219,7 @@ impl Diagnostics {
             }
         }
 
-        let source_code = NamedSource::new(file, masked(text));
+        let source_code = NamedSource::new(printable(file), masked(text));
         ScenarioError { file: file.to_owned(), diagnostics, source_code }
     }
 }

@@ -1,11 +1,12 @@
 //! Keeps a user's text from becoming syntax. Each medium has one function here.
 //!
 //! Names come from files that may be a stranger's, and Kafka allows any character in the name of a
-//! group. JSON, TOML, JUnit and the HTML templates need nothing from here, because their libraries
-//! write them.
+//! group. JSON, the values of TOML, JUnit and the HTML templates need nothing from here, because
+//! their libraries write them.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
+use std::path::Path;
 use std::sync::LazyLock;
 
 use itertools::Itertools as _;
@@ -30,6 +31,11 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// As [`printable`], for a path.
+pub fn printable_path(path: &Path) -> String {
+    printable(&path.to_string_lossy()).into_owned()
+}
+
 /// Besides ASCII's and Latin-1's, these characters end a line, hide, reverse the text after them,
 /// or may not occur in XML.
 fn is_control(letter: char) -> bool {
@@ -49,6 +55,11 @@ pub fn printable_lines(text: &str) -> String {
         shown += &piece[content.len()..];
     }
     shown
+}
+
+/// Makes a text one line of comment in TOML, with its newline.
+pub fn comment(text: &str) -> String {
+    format!("# {}", printable(text)).trim_end().to_owned() + "\n"
 }
 
 /// Makes a text one word of a shell. Users paste the commands that we print.

@@ -5,6 +5,7 @@ use std::{fmt, io};
 
 use itertools::Itertools as _;
 
+use super::escape::printable;
 use super::settings::Foreign;
 use super::{Scenario, ScenarioError, find_files, load, parse};
 
@@ -185,7 +186,7 @@ impl Source {
 
 impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` is neither a file nor a shipped scenario; ", self.name)?;
+        write!(f, "`{}` is neither a file nor a shipped scenario; ", printable(&self.name))?;
         match self.nearest.as_slice() {
             [] => write!(f, "`faultline scenarios` lists them"),
             [only] => write!(f, "did you mean `{only}`?"),

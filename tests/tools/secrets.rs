@@ -12,6 +12,9 @@ use crate::commands::place;
 
 const MARKER: &str = "s3same";
 
+/// A program that lacks a secret exits with another code, and so its run has another digest.
+const SAME_RUN: &str = "gave the saved digest";
+
 /// The producer loses records, so that each search has something to save.
 const LOSS: &str = r#"# Nothing is lost.
 duration = "4s"
@@ -29,7 +32,8 @@ acks = 1
 records = 30
 rate = 10
 properties = "client.properties"
-config = { "sasl.jaas.config" = "Plain required password='s3same-config';" }
+config."sasl.jaas.config" = "Plain required password='s3same-config';"
+config."basic.auth.user.info" = "shop:s3same-registry"
 "#;
 
 const SERVICE: &str = r#"[[workload]]
@@ -137,16 +141,17 @@ fn a_report_has_no_secret_and_replay_tries_the_environment_and_then_the_file() {
     let report = fs::read_to_string(project.path("reports/shop/report.json")).unwrap();
     assert!(report.contains(r#"\"MODE\" = \"2\""#) && report.contains("FAULTLINE_LOGIN_SHOP"));
 
-    let replay = "faultline replay reports/shop/report.html --allow-commands --log client=info";
+    let replay = "faultline replay reports/shop/report.html --allow-commands";
     let output = project.run(replay, 0);
-    assert!(output.contains("all arrived") && output.contains("shop.toml has now"), "{output}");
+    assert!(output.contains(SAME_RUN) && output.contains("shop.toml has now"), "{output}");
     for format in ["json", "markdown", "csv", "diagram", "animation"] {
         project.run(&format!("{replay} --format {format}"), 0);
     }
 
     project.write("shop.toml", &format!("{LOSS}{}", SERVICE.replace(MARKER, "changed")));
+    assert!(project.run(replay, 3).contains("exited with code 7"));
     project.variables = VARIABLES.into();
-    assert!(project.run(replay, 0).contains("all arrived"));
+    assert!(project.run(replay, 0).contains(SAME_RUN));
 
     fs::remove_file(project.path("shop.toml")).unwrap();
     project.variables.retain(|(name, _)| *name != "DSN");
@@ -160,12 +165,10 @@ fn two_scenarios_keep_their_own_values_of_one_variable() {
     project.write("other.toml", &format!("{LOSS}{}", other.replace("job.sh", "other.sh")));
     project.write("other.sh", &JOB.replace("s3same-variable", "s3same-other"));
 
-    let options = "--allow-commands --log client=info";
-    let run = format!("faultline run shop.toml other.toml --out reports {options}");
-    for (line, code) in [(run, 1), (format!("faultline replay reports {options}"), 0)] {
-        let output = project.run(&line, code);
-        assert!(output.contains("all arrived") && !output.contains("code 7"), "{output}");
-    }
+    let run = "faultline run shop.toml other.toml --out reports --allow-commands --log client=info";
+    let output = project.run(run, 1);
+    assert!(output.contains("all arrived") && !output.contains("code 7"), "{output}");
+    assert!(project.run("faultline replay reports --allow-commands", 0).contains(SAME_RUN));
 }
 
 #[test]
@@ -174,21 +177,24 @@ fn no_search_saves_a_secret_and_its_printed_command_names_them() {
     // A value of the file comes before one of the environment.
     project.variables.push(("DB_PASSWORD", "s3same-wrong"));
     let options = "shop.toml --allow-commands";
-    let shrunk = project.run(&format!("faultline shrink {options} --time 2s"), 1);
+    project.run(&format!("faultline shrink {options} --time 2s"), 1);
 
     project.variables.pop();
     project.run(&format!("faultline fuzz {options} --seeds 1 --shard 1/1 --out reports/shard"), 0);
     project.run(&format!("faultline fuzz {options} --seeds 1 --shard 1/1 --out reports/shard"), 0);
 
-    let topic = "# A claim.\nduration = '4s'\ntopic = [{ name = 'orders' }]\n";
+    let topic = "# A claim.\nduration = '4s'\n\
+        topic = [{ name = 'orders', replication-factor = 3 }]\n";
     project.write("service.toml", &format!("{topic}{SERVICE}"));
     let copied = project.run("faultline new reports/copy --from service.toml", 0);
     assert!(printed_command(&copied).ends_with("run reports/copy.toml --allow-commands"));
 
-    let command = format!("{} --log client=info", printed_command(&shrunk));
+    // The copy runs its program in its own folder.
+    fs::rename(project.path("reports/copy.toml"), project.path("copy.toml")).unwrap();
+    let command = printed_command(&copied).replace("reports/", "") + " --log client=info";
     assert!(project.run(&command, 2).contains("no value for DB_PASSWORD, DSN, FAULTLINE_ARG_"));
     project.variables = VARIABLES.into();
-    assert!(project.run(&command, 1).contains("all arrived"));
+    assert!(project.run(&command, 0).contains("all arrived"));
 }
 
 #[test]
@@ -268,7 +274,8 @@ fn no_error_quotes_a_secret() {
     let whole = format!("{LOSS}{SERVICE}");
     let mut broken = vec![whole.replace("duration = \"4s\"\n", "")];
     for line in whole.lines().filter(|line| line.contains(MARKER)) {
-        let cut = &line[..line.rfind(MARKER).unwrap() + MARKER.len()];
+        let last = line.rfind(MARKER).unwrap();
+        let cut = &line[..last + line[last..].find('"').unwrap()];
         for wrong in [format!("x{line}"), format!("{line} x"), cut.to_owned()] {
             broken.push(whole.replace(line, &wrong));
         }
@@ -308,5 +315,5 @@ fn a_report_with_withheld_values_takes_them_from_the_file() {
     fs::write(&file, report.to_string()).unwrap();
 
     let replay = "LOGIN=s3same-login faultline replay reports/shop/report.json --allow-commands";
-    assert!(project.run(&format!("{replay} --log client=info"), 0).contains("all arrived"));
+    assert!(project.run(replay, 0).contains(SAME_RUN));
 }

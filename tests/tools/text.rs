@@ -110,7 +110,7 @@ topic = "orders"
 acks = "all"
 records = 60
 rate = 20
-config = {{ "client.id" = {name}, {name} = 1 }}
+config = {{ "client.id" = {name} }}
 [[workload]]
 kind = "consume"
 topic = "orders"
@@ -206,7 +206,7 @@ fn assess_keeps_a_zone_as_text_and_its_command_runs() {
     for zone in ["eu(1);x", AWKWARD] {
         let racks = format!("1={zone},2=b,3=c,4={zone}");
         let out = format!("reports/{zone} 1");
-        let text = project.run(&["assess", AWKWARD, "--racks", &racks, "--out", &out], 1);
+        let text = project.run(&["assess", AWKWARD, "--racks", &racks, "--out", &out], 0);
         assert!(matches!(project.paste(&text, "faultline run "), Some(0 | 1)), "{text}");
     }
 }

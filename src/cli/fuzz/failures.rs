@@ -16,6 +16,7 @@ use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::page::Neighbours;
 use faultline_runner::pool::{cores, lock};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::escape::printable_path;
 use faultline_scenario::{SavedScenario, Scenario, render};
 use faultline_search_report::campaign::{FailureReport, FixReport, as_drawn};
 use faultline_search_report::found;
@@ -100,7 +101,10 @@ impl<'a> Failures<'a> {
                 let text = text_so_far(found, self.campaign.scenario(seed));
                 match self.out.add_scenario(&name, &text) {
                     Ok(name) => {
-                        line += &format!(" It is saved in {}.", self.out.path_of(&name).display());
+                        line += &format!(
+                            " It is saved in {}.",
+                            printable_path(&self.out.path_of(&name))
+                        );
                         stage = Stage::Shrinking(name);
                     }
                     Err(error) => warn(&error),
@@ -166,7 +170,7 @@ impl<'a> Failures<'a> {
         let Some(mut report) = lock(&self.of_incidents).first().cloned() else { return Ok(()) };
         let path = PathBuf::from(report.scenario.as_ref().expect("it was saved"));
 
-        inform(&format!("Explaining {}.", path.display()));
+        inform(&format!("Explaining {}.", printable_path(&path)));
         let jobs = self.args.jobs.map_or_else(cores, usize::from);
         write_page(&mut report, self.out, &path, self.neighbours(), jobs)?;
         lock(&self.of_incidents)[0] = report;

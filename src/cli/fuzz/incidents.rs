@@ -6,6 +6,7 @@ use faultline_checker::Signature;
 use faultline_fuzz::campaign::Campaign;
 use faultline_fuzz::incidents::Table;
 use faultline_fuzz::shard::Plan as _;
+use faultline_scenario::escape::printable;
 use faultline_search_report::campaign::{FailureReport, Printer};
 use faultline_search_report::found;
 
@@ -29,7 +30,7 @@ pub(crate) fn play(campaign: &Campaign, jobs: Option<u16>, is_for_people: bool) 
 
     let mut tables = Vec::new();
     for mut table in campaign.tables() {
-        let printer = Printer::new(&table, &own.file, stdout_look());
+        let printer = Printer::new(&table, &printable(&own.file), stdout_look());
         show(printer.heading());
         table.play(&pool, &|row| show(printer.row(row)));
         show(printer.footer(&table));

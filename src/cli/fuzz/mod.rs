@@ -21,6 +21,7 @@ use faultline_protocol::defect::Defect;
 use faultline_run_report::folder::OutputFolder;
 use faultline_runner::interrupt::catch;
 use faultline_runner::pool::{cores, lock};
+use faultline_scenario::escape::printable_path;
 use faultline_scenario::{Shipped, parse_duration};
 use faultline_search_report::campaign::Report;
 use indicatif::ProgressBar;
@@ -291,7 +292,7 @@ fn save_page(
 ) -> anyhow::Result<()> {
     let command = Campaign { seeds, ..campaign.clone() }.command();
     let page = out.write(TABLE_PAGE, report.page(&command)?)?;
-    inform(&format!("table: {}", page.display()));
+    inform(&format!("table: {}", printable_path(&page)));
     Ok(())
 }
 
@@ -395,7 +396,7 @@ fn conclude(
         picture.save(out, name)?;
     }
     if args.verbose {
-        inform(&format!("chart: {}", out.path_of("campaign.svg").display()));
+        inform(&format!("chart: {}", printable_path(&out.path_of("campaign.svg"))));
     }
     if let Some(own) = &campaign.own
         && !failures.tables.is_empty()

@@ -112,7 +112,8 @@ impl SavedReport {
 }
 
 fn is_page(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "html" || extension == "htm")
+    let extension = path.extension().unwrap_or_default();
+    extension.eq_ignore_ascii_case("html") || extension.eq_ignore_ascii_case("htm")
 }
 
 /// The trace that a report names, if it is a file as `--keep trace` leaves it in or below the
@@ -138,7 +139,7 @@ fn trace_beside(report: &Path, relative: &Path) -> Option<PathBuf> {
 
 impl Selection {
     pub fn of(path: &Path, choice: &Choice, shipped: Shipped) -> anyhow::Result<Selection> {
-        let is_json = path.extension().is_some_and(|extension| extension == "json");
+        let is_json = path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json"));
         if is_json || is_page(path) || path.join("report.json").exists() {
             return Selection::of_report(path, choice);
         }

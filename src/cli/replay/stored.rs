@@ -109,7 +109,8 @@ impl Unrepeated {
             }
         };
         let needs = scenario.parse().map(|scenario| scenario.needs()).unwrap_or_default();
-        let withheld = scenario.withheld.clone();
+        let has_commands = needs.has_commands || refusal.is_some();
+        let withheld = if has_commands { scenario.withheld.clone() } else { BTreeSet::new() };
         Unrepeated { file: scenario.file.clone(), refusal, saved_as, withheld, needs }
     }
 

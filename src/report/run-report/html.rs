@@ -161,6 +161,7 @@ pub fn html(
         has_planted_defect => all.iter().any(crate::phrases::has_planted_defect),
         has_faults => !leading.faults.is_empty(),
         command => command_of(leading),
+        can_replay => first.saved.is_some() && first.recording.on.is_none(),
         pictures => Value::from(Serde(pictures)),
         source => first.saved.as_ref().map(|saved| saved.text.as_str()),
         lines => Value::from(Serde(table(runs, TOPICS_MAX))),

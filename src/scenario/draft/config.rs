@@ -7,6 +7,7 @@ use faultline_config::{ConfigError, Scope};
 use toml_edit::{DocumentMut, Item, Table, TableLike};
 
 use super::Setting;
+use crate::catalogue;
 use crate::diagnostics::{Diagnostic, Diagnostics};
 use crate::edit::{entries_of, remove_all, tables};
 use crate::settings::{Sorter, has_other_unit, may_ignore, to_milliseconds};
@@ -141,6 +142,17 @@ fn is_ignored(scope: Scope, key: &str) -> bool {
     // Without its group, a member would silently become another kind of consumer.
     let is_of_scenario = key == "group.id" || (scope == Scope::Broker && has_other_unit(key));
     !is_of_scenario && check(scope, key, "").is_err_and(|error| may_ignore(key, &error))
+}
+
+/// Whether it is a property that no part of a run uses. Its value may be a secret under any name,
+/// as that of `basic.auth.user.info` is.
+pub(crate) fn is_ignored_property(key: &str) -> bool {
+    let key = key.strip_prefix("config.").unwrap_or(key);
+    let Some((first, _)) = key.split_once('.') else { return false };
+    let is_path_in_scenario = catalogue::find(first).is_some();
+
+    let mut scopes = [Scope::Broker, Scope::Topic, Scope::Producer, Scope::Consumer].into_iter();
+    !is_path_in_scenario && scopes.all(|scope| is_ignored(scope, key))
 }
 
 /// Removes the ignored keys from the text of a valid scenario. Their values may be secrets, and the

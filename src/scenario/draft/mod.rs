@@ -23,7 +23,9 @@ use itertools::Itertools as _;
 pub(crate) use self::axes::{axes, is_edited_axis, normalize};
 pub(crate) use self::cluster::{cluster, replication_factor, topics_of};
 pub use self::config::without_ignored_keys;
-pub(crate) use self::config::{changes, find_setting, report_config, same_key, settings, to_map};
+pub(crate) use self::config::{
+    changes, find_setting, is_ignored_property, report_config, same_key, settings, to_map,
+};
 use crate::catalogue::{CLUSTER, TOP};
 use crate::diagnostics::Diagnostics;
 use crate::model::{Cluster, Membership, ProduceLoad};

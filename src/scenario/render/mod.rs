@@ -26,6 +26,7 @@ use super::model::{Axis, Cluster, Comparison, Expectation, Scenario, Variant};
 use super::overrides::targets_of;
 use super::vocabulary::{CLIENT, DEFECTS_AXIS, RELEASE_AXIS};
 use super::workload::Workload;
+use crate::escape::comment;
 use crate::output;
 
 /// The values of a configuration by key.
@@ -34,10 +35,10 @@ type Entries = BTreeMap<&'static str, String>;
 /// Returns the text of the file. `explanation` has the comment lines below the title, without `#`.
 pub fn render(scenario: &Scenario, explanation: &[String]) -> String {
     let scenario = &without_numbers_of_clients(scenario);
-    let mut out = format!("# {}\n", scenario.title);
+    let mut out = comment(&scenario.title);
     if !explanation.is_empty() {
         out += "#\n";
-        out.extend(explanation.iter().map(|text| format!("{}\n", format!("# {text}").trim_end())));
+        out.extend(explanation.iter().map(|text| comment(text)));
     }
 
     let first = scenario.variants.first().expect("a scenario has a variant");

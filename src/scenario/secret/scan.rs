@@ -1,11 +1,13 @@
 //! Recognizes secrets by their names, in a line for a shell and in a file that may not even parse.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use crate::catalogue;
+use crate::draft::is_ignored_property;
 
 /// A name and what parts it from its value: `=` or `:`, the comma of a list, or blanks.
 static NAME: LazyLock<Regex> = LazyLock::new(|| {
@@ -98,6 +100,7 @@ fn is_computed(value: &str) -> bool {
 /// text may be broken TOML or another format, so this hides too much rather than too little.
 pub fn masked(text: &str) -> String {
     let mut places = Vec::from_iter(url_passwords(text));
+    let mut ignored = Vec::new();
     let mut logins = 0..0;
     for Pair { name, separator, start } in pairs(text) {
         let is_pair = separator.contains(['=', ':']) || name.starts_with('-');
@@ -106,7 +109,7 @@ pub fn masked(text: &str) -> String {
         }
 
         // A slip in that key is a likely reason for the error.
-        let is_login = name.split('.').any(|part| part.starts_with("login"));
+        let is_login = name.contains("login");
         if text[start..].starts_with(['{', '[']) {
             if is_login {
                 logins = start..end_of_brackets(text, start);
@@ -117,9 +120,13 @@ pub fn masked(text: &str) -> String {
         let is_own_key = catalogue::find(name).is_some();
         if is_login || logins.contains(&start) || (is_secret_name(name) && !is_own_key) {
             places.push(value_at(text, start));
+        } else if is_ignored_property(name) {
+            ignored.push(value_at(text, start));
         }
     }
     places.extend(below_login_headers(text));
+    places.extend(repetitions(text, &places));
+    places.extend(ignored);
 
     let mut bytes = text.as_bytes().to_vec();
     for place in places {
@@ -128,6 +135,23 @@ pub fn masked(text: &str) -> String {
         }
     }
     String::from_utf8(bytes).expect("whole characters were replaced")
+}
+
+/// The places that have the same text as a secret. A program may get a password without its name.
+fn repetitions(text: &str, secrets: &[Range<usize>]) -> Vec<Range<usize>> {
+    /// A shorter text would also be found within other words.
+    const BYTES_MIN: usize = 4;
+    /// Each value costs a search of the whole text.
+    const VALUES_MAX: usize = 100;
+
+    let values = secrets.iter().map(|place| &text[place.clone()]);
+    let values = values.filter(|value| value.len() >= BYTES_MIN && is_secret_value(value));
+
+    let mut places = Vec::new();
+    for value in BTreeSet::from_iter(values).into_iter().take(VALUES_MAX) {
+        places.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
+    }
+    places
 }
 
 /// The values in tables such as `[workload.logins]`.

@@ -221,7 +221,11 @@ impl Sorter {
                 let is_beyond_model =
                     value.contains("${") || value.parse::<i64>().is_ok_and(|n| n > i32::MAX.into());
                 if matters(key) || !(is_beyond_model || is_among(OPEN_ENDED, key)) {
-                    return Err(Refusal::new(line, format!("`{key}` must be {expected}")));
+                    let mut message = format!("`{key}` must be {expected}");
+                    if value.starts_with(['"', '\'']) {
+                        message += ", without quotes: Java reads them as a part of the value";
+                    }
+                    return Err(Refusal::new(line, message));
                 }
                 false
             }

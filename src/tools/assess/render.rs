@@ -41,7 +41,15 @@ fn write(text: &mut String, Section { heading, lines }: &Section, look: Look) {
     if !lines.is_empty() {
         *text += &format!("\n{}\n", look.bold(heading.get(look.language)));
         for line in lines {
-            wrap(text, line.get(look.language), "  ", look);
+            // A command stays in one line, so that it can be copied.
+            let line = line.get(look.language);
+            let has_command = line.contains("faultline run ");
+            wrap(
+                text,
+                line,
+                "  ",
+                if has_command { Look { width: usize::MAX, ..look } } else { look },
+            );
         }
     }
 }

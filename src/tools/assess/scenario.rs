@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::ops::Range;
 
 use faultline_inventory::{Config, Inventory, Node, NodeId};
+use faultline_scenario::escape::comment;
 use toml_edit::Value;
 
 use super::incidents::{ClusterIncident, Kind};
@@ -115,7 +116,7 @@ struct Load {
 /// incident.
 fn scenario(cluster: &Inventory, content: Content) -> String {
     let Content { claim, duration_s, topics, spare, is_combined, may_lose_metadata } = content;
-    let mut text = format!("# {claim}\n");
+    let mut text = comment(&claim);
     for (number, broker) in
         (1..).zip(in_order(cluster)).filter(|(number, broker)| broker.id != *number)
     {

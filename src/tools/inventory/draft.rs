@@ -555,6 +555,9 @@ impl Draft {
                 self.server(self.place.clone(), entries).map(|_| PROPERTIES)
             }
             Err(Some(_)) => Err(Refusal::new(first, CLIENT_HINT)),
+            _ if whole.trim().is_empty() => {
+                Err(Refusal::new(first, format!("the file is empty. {EXPECTED}")))
+            }
             _ => Err(Refusal::new(first, format!("expected a setting of a broker. {EXPECTED}"))),
         }
     }

@@ -279,7 +279,8 @@ fn pools_that_are_pinned_to_zones_keep_their_zones_and_ids() {
 
 #[test]
 fn the_racks_of_assumed_controllers_add_no_brokers() {
-    let inventory = try_read(&[], "1=a,2=a,3=b,controller-A=a,controller-b=b,9003=c").unwrap();
+    let inventory =
+        try_read(&[], "1=a,2=a,3=b,controller-A=a,controller-b=b,controller-C=c").unwrap();
     assert_eq!(
         [nodes(&inventory.brokers), nodes(&inventory.controllers)],
         ["1a 2a 3b", "Aa Bb Cc"]
@@ -333,7 +334,8 @@ fn what_is_not_understood_is_refused_with_its_place() {
          kafka.producer.acks: 0\n";
     for (name, text, racks, expected) in [
         ("a", "# notes\nBuy milk", "", "a, line 2: expected `key=value`"),
-        ("a", "", "", "a, line 1: expected a setting of a broker"),
+        ("a", "", "", "a, line 1: the file is empty"),
+        ("a", "min.insync.replicas=\"2\"", "", "without quotes"),
         ("a", "colour=red", "", "a, line 1: expected a setting of a broker"),
         ("a", "{\"a\":\n", "", "a, line 1: expected JSON"),
         ("a", "jobs:\n  build: 1", "", "a, line 1: this is no kind of file"),

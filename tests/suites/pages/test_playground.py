@@ -112,7 +112,7 @@ def test_the_hint_loses_records_in_two_clicks_and_a_third_saves_them(page, playg
     gone = playground.records("Broker 1", ".ghost")
     assert [name for name in gone if name not in copied] == at_risk
     expect(playground.headline).to_have_text(f"{len(at_risk)} records lost")
-    expect(playground.hint).to_contain_text(f"✓: {at_risk[0]}–{at_risk[-1]}. Only Broker 1")
+    expect(playground.hint).to_contain_text(f"✓: records {at_risk[0]}–{at_risk[-1]}. Only Broker 1")
     expect(playground.hint).not_to_contain_text("Lost later")
 
     follow_hint()
@@ -133,8 +133,8 @@ def test_the_hint_tells_records_without_a_copy_from_truncated_ones(page, playgro
     alone = [name for name in playground.records("Broker 1") if name not in copied]
 
     playground.act("Cut the power")
-    expect(playground.hint).to_contain_text(f"✓: {alone[0]}–{alone[-1]}. Only Broker 1")
-    expect(playground.hint).to_contain_text(f"Lost later: {copied[0]}–{copied[-1]}.")
+    expect(playground.hint).to_contain_text(f"✓: records {alone[0]}–{alone[-1]}. Only Broker 1")
+    expect(playground.hint).to_contain_text(f"Lost later: records {copied[0]}–{copied[-1]}.")
     expect(playground.headline).to_contain_text(f"{len(alone + copied)} records lost")
 
 

@@ -9,18 +9,19 @@ import { say } from './words.js';
 
 const element = document.querySelector('.hint');
 
-/** `3, 7–9` @param {number[]} values In ascending order. */
-function ranges(values) {
+/** `records 3, 7–9` @param {number[]} values In ascending order. */
+function records(values) {
   const firsts = values.filter(value => !values.includes(value - 1));
   const lasts = values.filter(value => !values.includes(value + 1));
-  return firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`)).join(say('comma'));
+  const ranges = firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`));
+  return say(values.length > 1 ? 'hint-records' : 'hint-record', ranges.join(say('comma')));
 }
 
 /** @param {Hint | null} hint */
 function words(hint) {
   if (hint?.step !== 'lost') return say(`hint-${hint?.step ?? 'free'}`);
-  const alone = hint.alone?.length ? say('hint-alone', ranges(hint.alone)) : '';
-  const truncated = hint.truncated?.length ? say('hint-truncated', ranges(hint.truncated)) : '';
+  const alone = hint.alone?.length ? say('hint-alone', records(hint.alone)) : '';
+  const truncated = hint.truncated?.length ? say('hint-truncated', records(hint.truncated)) : '';
   return alone + truncated;
 }
 

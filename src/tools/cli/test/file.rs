@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use faultline_run_report::folder::OutputFolder;
+use faultline_scenario::escape::comment;
 use faultline_scenario::{Scenario, parse_duration, separate};
 use itertools::Itertools as _;
 use serde_json::json;
@@ -38,8 +39,8 @@ impl ProgramIncident {
             None => "loses nothing, and no retry writes a record twice,",
         };
 
-        let mut text =
-            format!("# {name} {claim} in the incident {}.\n#\n# {}\n", self.name, self.summary);
+        let mut text = comment(&format!("{name} {claim} in the incident {}.", self.name));
+        text += &format!("#\n{}", comment(&self.summary));
         if let Seeds::Only(seed) = self.seeds {
             text += &format!("seed = {seed} # The faults are timed for this seed.\n");
         }
