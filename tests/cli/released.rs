@@ -78,6 +78,7 @@ impl Released {
 }
 
 const REPORT: &str = "run/report.json";
+const PAGE: &str = "page/report.html";
 const FAILING_SHARD: &str = "shards-with-failure/fuzz-1-of-1.jsonl";
 
 const STORED_ANSWER: [&str; 5] = [
@@ -101,17 +102,32 @@ fn the_history_is_checked() {
 }
 
 #[test]
-fn the_report_gives_its_answer_whether_or_not_its_run_repeats() {
-    let (code, stdout, stderr) = Released::new().run("replay run --no-experiments --format json");
-    let replayed: Value = serde_json::from_str(&stdout).expect(&stderr);
+fn a_report_and_a_page_give_their_answer_whether_or_not_their_run_repeats() {
+    let released = Released::new();
+    fs::remove_file(released.0.path().join("orders.toml")).unwrap();
 
-    let (confirmed, answer) = match code {
-        0 => (1, &replayed["runs"][0]["answer"]),
-        1 => (0, &replayed["problems"][0]["stored"]["answer"]),
-        _ => panic!("exit {code}: {stderr}"),
-    };
-    assert_eq!(replayed["confirmed"], confirmed);
-    assert!(answer["harm"].as_str().unwrap().contains("19 of 100"), "{answer}");
+    for file in [REPORT, PAGE] {
+        let (code, stdout, stderr) =
+            released.run(&format!("replay {file} --no-experiments --format json"));
+        let replayed: Value = serde_json::from_str(&stdout).expect(&stderr);
+
+        let (confirmed, answer) = match code {
+            0 => (1, &replayed["runs"][0]["answer"]),
+            1 => (0, &replayed["problems"][0]["stored"]["answer"]),
+            _ => panic!("{file}, exit {code}: {stderr}"),
+        };
+        assert_eq!(replayed["confirmed"], confirmed);
+        assert!(answer["harm"].as_str().unwrap().contains("19 of 100"), "{file}: {answer}");
+    }
+}
+
+#[test]
+fn after_a_change_of_the_model_the_page_has_its_answer_and_its_scenario() {
+    let released = Released::new();
+    released.edit(PAGE, "\"digest\":\"", "\"digest\":\"0");
+
+    released.says(&format!("replay {PAGE}"), 1, &STORED_ANSWER);
+    assert_eq!(released.read("reports/replay/orders.toml"), released.read("orders.toml"));
 }
 
 #[test]
