@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::{anyhow, ensure};
 use faultline_checker::check::{
-    self, Anomalies, Anomaly, Context, Evidence, Exemption, GroupMetrics, LostWrite, Measured,
-    Options, Percentiles, Unseen, allowed, records,
+    self, Anomalies, Anomaly, Context, Evidence, Exemption, Expiry, GroupMetrics, LostWrite,
+    Measured, Options, Percentiles, Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
 use faultline_run_report::{Look, SCHEMA, wrap};
@@ -39,6 +39,8 @@ struct Checked<'a> {
     valid: bool,
     /// Harm that only an event could allow which the history does not show.
     not_known: Vec<String>,
+    /// Harm that retention could allow, in a history without the times that would tell.
+    not_checked: Vec<&'static str>,
     /// The failures of `--expect`, if it was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     unmet: Option<&'a [String]>,
@@ -61,6 +63,8 @@ struct Outcome {
     table: Vec<Exemption>,
     /// The allowed anomalies of each topic that has anomalies or skipped records.
     of_topics: BTreeMap<String, Vec<Exemption>>,
+    /// Whether retention can explain the cases of an anomaly, in each topic that has a limit.
+    expiries: BTreeMap<(String, Anomaly), Expiry>,
     /// Common settings that the history does not mention, each with the anomalies that it would
     /// allow.
     unstated: Vec<(&'static str, &'static str, Vec<Exemption>)>,
@@ -100,11 +104,67 @@ impl Outcome {
         reasons.collect::<Option<Vec<&Exemption>>>()?.into_iter().min_by_key(|row| row.is_certain)
     }
 
-    /// Returns why a group may skip its records. Records that no client read are treated as lost.
+    /// Returns why a group may skip its records.
     fn reason_to_skip(&self, group: &GroupMetrics) -> Option<&Exemption> {
-        let name =
-            if group.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite };
-        self.exemption(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
+        let keys = group.first_skipped.iter().map(|record| Some(record.key.as_str()));
+        self.exemption(group.skip_anomaly(), keys)
+    }
+
+    /// Returns whether retention explains an anomaly in the topics that do not allow it, or `None`
+    /// if none of them has a limit.
+    fn expiry(&self, name: Anomaly) -> Option<Expiry> {
+        let mut worst = None;
+        for ((topic, anomaly), &expiry) in &self.expiries {
+            let is_allowed = self.of_topics[topic].iter().any(|row| row.anomaly == name);
+            if *anomaly == name && !is_allowed {
+                worst = worst.max(Some(expiry));
+            }
+        }
+        worst
+    }
+
+    /// Returns the anomalies that are not allowed only because the history has no times.
+    fn not_checked(&self) -> Vec<Anomaly> {
+        let lacks_times = |&name: &Anomaly| {
+            let mut forbidding = Vec::new();
+            for (topic, anomaly) in self.harms() {
+                if anomaly == name && self.of_topics[topic].iter().all(|row| row.anomaly != name) {
+                    forbidding.push(self.expiries.get(&(topic.to_owned(), name)));
+                }
+            }
+            !forbidding.is_empty() && forbidding.iter().all(|it| *it == Some(&Expiry::NeedsTimes))
+        };
+
+        let names: BTreeSet<Anomaly> = self.expiries.keys().map(|(_, name)| *name).collect();
+        names.into_iter().filter(lacks_times).collect()
+    }
+
+    /// Returns each topic with each of its anomalies, including those of groups that skip.
+    fn harms(&self) -> BTreeSet<(&str, Anomaly)> {
+        let mut harms = BTreeSet::new();
+        for (name, cases) in self.anomalies.iter() {
+            harms.extend(cases.iter().filter_map(Evidence::key).map(|key| (topic_of(key), name)));
+        }
+        for group in self.skipping() {
+            let keys = group.all_skipped.iter().map(|(key, _)| topic_of(key.as_str()));
+            harms.extend(keys.map(|topic| (topic, group.skip_anomaly())));
+        }
+        harms
+    }
+
+    /// Returns whether some harm is a problem even if the records were old enough to expire.
+    fn has_failed(&self) -> bool {
+        let not_checked = self.not_checked();
+        let is_idle = !self.is_checked
+            && self.measured.values.acknowledged > 0
+            && !self.found().idleness().is_empty();
+
+        let skips = self.skipping().filter(|group| self.reason_to_skip(group).is_none());
+        let shown = self.shown_cases().into_iter().map(|(name, _)| name);
+        let mut forbidden = skips
+            .map(GroupMetrics::skip_anomaly)
+            .chain(shown.filter(|name| self.reason(*name).is_none()));
+        is_idle || forbidden.any(|name| !not_checked.contains(&name))
     }
 
     /// Returns the groups that skipped records, unless the checker of a run has already decided
@@ -226,7 +286,7 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
 
 /// Reads the histories, and finds their anomalies and what the settings allow.
 fn analyze(args: &CheckArgs) -> anyhow::Result<Outcome> {
-    let Joined { mut config, mut events, has_times } = read(args)?;
+    let Joined { mut config, mut events, has_times, is_dated } = read(args)?;
     let names: Vec<String> = args.histories.iter().map(|path| name(path)).collect();
     let name = names.join(", ");
     ensure!(!events.is_empty(), "{name}: no operation in it");
@@ -257,25 +317,28 @@ fn analyze(args: &CheckArgs) -> anyhow::Result<Outcome> {
     }
 
     let keys = anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key);
-    let skipped = measured
-        .groups
-        .iter()
-        .flat_map(|group| &group.first_skipped)
-        .map(|record| record.key.as_str());
+    let skipped =
+        measured.groups.iter().flat_map(|group| &group.all_skipped).map(|(key, _)| key.as_str());
     let topics: BTreeSet<&str> = keys.chain(skipped).map(topic_of).collect();
-    let table_of = |topic: &str| allowed(&Context::of_history(&config.of_topic(topic), &events));
-    let of_topics = topics.into_iter().map(|topic| (topic.to_owned(), table_of(topic))).collect();
+    let expiries = check::expiries(&config, &events, is_dated, &anomalies, &measured.groups);
+
+    let mut of_topics = BTreeMap::new();
+    for topic in topics {
+        let context = Context::of_history(&config.of_topic(topic), &events);
+        of_topics.insert(topic.to_owned(), table_of(&context, &expiries, Some(topic)));
+    }
 
     let mut unstated = Vec::new();
     for (key, value) in COMMON_SETTINGS {
         if config.text(key).is_none() {
             let mut config = config.clone();
             config.set(key, value);
-            unstated.push((key, value, allowed(&Context::of_history(&config, &events))));
+            let context = Context::of_history(&config, &events);
+            unstated.push((key, value, table_of(&context, &expiries, None)));
         }
     }
 
-    let table = allowed(&context);
+    let table = table_of(&context, &expiries, None);
     let is_checked = context.expected.is_some();
     let overwritten = check::overwritten(&events, &anomalies);
     Ok(Outcome {
@@ -283,12 +346,39 @@ fn analyze(args: &CheckArgs) -> anyhow::Result<Outcome> {
         anomalies,
         table,
         of_topics,
+        expiries,
         unstated,
         is_checked,
         measured,
         overwritten,
         unmet: None,
     })
+}
+
+/// Returns the anomalies that are allowed in one topic, or in all. Retention allows one only if
+/// it can have removed every missing record.
+fn table_of(
+    context: &Context,
+    expiries: &BTreeMap<(String, Anomaly), Expiry>,
+    topic: Option<&str>,
+) -> Vec<Exemption> {
+    let mut unexplained = BTreeSet::new();
+    for ((of_topic, anomaly), expiry) in expiries {
+        if *expiry != Expiry::Possible && topic.is_none_or(|topic| topic == of_topic) {
+            unexplained.insert(*anomaly);
+        }
+    }
+
+    let without_retention = allowed(&Context { records_expire: false, ..context.clone() });
+    let mut table = Vec::new();
+    for row in allowed(context) {
+        if unexplained.contains(&row.anomaly) {
+            table.extend(without_retention.iter().find(|it| it.anomaly == row.anomaly).cloned());
+        } else {
+            table.push(row);
+        }
+    }
+    table
 }
 
 fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
@@ -350,6 +440,7 @@ fn json(outcome: &Outcome) -> String {
         schema: SCHEMA,
         valid: outcome.problems().is_empty(),
         not_known: outcome.not_known(),
+        not_checked: outcome.not_checked().into_iter().map(Anomaly::name).collect(),
         unmet: outcome.unmet.as_deref(),
         anomalies: outcome.anomalies.iter().collect(),
         allowed: outcome.table.iter().map(|row| row.anomaly).collect(),
@@ -401,6 +492,9 @@ fn verdict(outcome: &Outcome, look: Look) -> String {
             look.paint("33", &format!("not known whether allowed: {}", not_known.join(", ")))
         }
         (true, false) => look.paint("33", "passed, with harm that these settings allow"),
+        (false, _) if !outcome.has_failed() => {
+            look.paint("1;31", &format!("not checked without `time`: {}", problems.join(", ")))
+        }
         (false, _) => look.paint("1;31", &format!("failed: {}", problems.join(", "))),
     }
 }
@@ -413,7 +507,11 @@ fn write_anomaly(
     look: Look,
 ) {
     let reason = outcome.reason(name);
-    let checked = format!(" ({})", reason.map_or_else(|| "not allowed".to_owned(), ruled));
+    let checked = match reason {
+        Some(row) => format!(" ({})", ruled(row)),
+        None if outcome.not_checked().contains(&name) => " (not checked)".to_owned(),
+        None => " (not allowed)".to_owned(),
+    };
     let checked = if outcome.unmet.is_none() { &checked } else { "" };
     let mut heading = String::new();
     wrap(&mut heading, &format!("{}: {}{checked}", name.name(), evidence.len()), "", look);
@@ -436,6 +534,7 @@ fn write_anomaly(
                      may have stopped early.";
         wrap(text, doubt, "  ", look);
     }
+    write_expiry(text, outcome, name, look);
 
     // The hint about a setting is left out with `--expect`, which no setting changes. After a loss
     // only `acks` is suggested, because offsets then go back even without a retry.
@@ -450,6 +549,26 @@ fn write_anomaly(
         );
         wrap(text, &hint, "  ", look);
     }
+}
+
+/// Says why a limit on retention does not allow an anomaly.
+fn write_expiry(text: &mut String, outcome: &Outcome, name: Anomaly, look: Look) {
+    if outcome.unmet.is_some() {
+        return;
+    }
+
+    let note = match outcome.expiry(name) {
+        Some(Expiry::NeedsTimes) => {
+            "Retention removes only records that are older than retention.ms, and the history \
+             does not show their age. Give every send and poll a `time`, in nanoseconds."
+        }
+        Some(Expiry::Impossible) => {
+            "Retention does not explain this. A record was too young for retention.ms, or too \
+             few records followed it for retention.bytes."
+        }
+        Some(Expiry::Possible) | None => return,
+    };
+    wrap(text, note, "  ", look);
 }
 
 fn write_exemptions(text: &mut String, outcome: &Outcome, look: Look) {
@@ -515,6 +634,8 @@ fn write_group(text: &mut String, outcome: &Outcome, metrics: &GroupMetrics, loo
     wrap(text, &note, "  ", look);
     if let Some(row) = outcome.reason_to_skip(metrics) {
         wrap(text, &format!("This is {}.", ruled(row)), "  ", look);
+    } else {
+        write_expiry(text, outcome, metrics.skip_anomaly(), look);
     }
 }
 

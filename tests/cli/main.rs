@@ -16,6 +16,7 @@ mod limits;
 mod own_files;
 mod released;
 mod replay;
+mod retention;
 mod scenarios;
 mod simulations;
 mod storage;

@@ -48,6 +48,14 @@ pub struct GroupMetrics {
     pub all_skipped: BTreeSet<(Name, i64)>,
 }
 
+impl GroupMetrics {
+    /// The anomaly whose rules decide about its skipped records. Records that no client read are
+    /// treated as lost.
+    pub fn skip_anomaly(&self) -> Anomaly {
+        if self.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite }
+    }
+}
+
 /// An acknowledged record that a group skipped.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct SkippedRecord {

@@ -19,6 +19,7 @@ mod groups;
 mod measure;
 mod order;
 mod positions;
+mod retention;
 mod values;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,7 @@ use faultline_trace::history::Operations;
 pub use groups::overwritten;
 pub use groups::{GroupMetrics, SkippedRecord};
 pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Percentiles, measure};
+pub use retention::{Expiry, expiries};
 
 /// The evidence of each anomaly, one entry per case. Anomalies without a case are absent.
 #[derive(Clone, PartialEq, Debug, Default)]

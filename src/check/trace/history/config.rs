@@ -58,6 +58,7 @@ const KNOWN: &[(&str, ValueType)] = &[
     ("lossy_crashes", ValueType::Number),
     ("max_in_flight", ValueType::Number),
     ("max_in_flight_requests_per_connection", ValueType::Number),
+    ("max_message_bytes", ValueType::Number),
     ("min_insync_replicas", ValueType::Number),
     ("producers_forgotten", ValueType::Flag),
     ("reads_from_beginning", ValueType::Flag),

@@ -68,7 +68,15 @@ pub fn write(
 
 /// Reads a history, skipping empty lines and the events of Jepsen's nemesis.
 pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryError> {
+    read_dated(text).map(|(config, events, _)| (config, events))
+}
+
+/// As [`read`], and also returns whether every send and poll has a `time`.
+pub(super) fn read_dated(
+    text: &str,
+) -> Result<(HistoryConfig, Vec<HistoryEvent>, bool), HistoryError> {
     let mut config = None;
+    let mut is_dated = true;
     let mut events = Vec::new();
     let mut bad = BadLines::default();
 
@@ -81,6 +89,10 @@ pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryErr
             Ok(mut event) => {
                 if event.index == HistoryEvent::INDEX_MISSING {
                     event.index = events.len() as u64;
+                }
+                // A missing time is read as 0.
+                if is_dated && event.time == 0 && !event.ops().is_empty() {
+                    is_dated = has_time(text);
                 }
                 events.push(event);
             }
@@ -105,7 +117,11 @@ pub fn read(text: &str) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryErr
     if bad.count > 0 {
         return Err(HistoryError::Lines(bad));
     }
-    Ok((config.unwrap_or_default(), events))
+    Ok((config.unwrap_or_default(), events, is_dated))
+}
+
+fn has_time(line: &str) -> bool {
+    serde_json::from_str::<serde_json::Value>(line).is_ok_and(|event| event["time"].is_number())
 }
 
 /// Recognizes a line of a file that is not JSON Lines. The parser's own message would send the

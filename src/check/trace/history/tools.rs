@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use super::jsonl::{BadLines, HistoryError, read};
+use super::jsonl::{BadLines, HistoryError, read_dated};
 use super::{EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Ops, Records, Value};
 
 /// A tool may print a few lines of text before its first record.
@@ -28,6 +28,8 @@ pub struct Joined {
     pub events: Vec<HistoryEvent>,
     /// Every event has a timestamp. `kcat` and `kafka-console-consumer` do not print one.
     pub has_times: bool,
+    /// Every send and poll states its time. A line of a history may omit it, and then has time 0.
+    pub is_dated: bool,
 }
 
 /// Merges named files into one history. Each file is a history or the output of one of Kafka's
@@ -41,9 +43,11 @@ pub fn join<N>(
 ) -> Result<Joined, (N, HistoryError)> {
     let mut config = None;
     let mut parts = Vec::new();
+    let mut is_dated = true;
     for (name, text) in files {
         let part = text.map_err(HistoryError::Io).and_then(|text| Part::read(&text));
-        let part = part.map_err(|error| (name, error))?;
+        let (part, is_part_dated) = part.map_err(|error| (name, error))?;
+        is_dated &= is_part_dated;
         if let Part::History(found, _) = &part
             && !found.is_empty()
         {
@@ -54,10 +58,10 @@ pub fn join<N>(
 
     let config = config.unwrap_or_default();
     if let [Part::History(_, events)] = &mut parts[..] {
-        return Ok(Joined { config, events: std::mem::take(events), has_times: true });
+        return Ok(Joined { config, events: std::mem::take(events), has_times: true, is_dated });
     }
     let has_times = parts.iter().all(Part::has_times);
-    Ok(Joined { config, events: merge(parts, group), has_times })
+    Ok(Joined { config, events: merge(parts, group), has_times, is_dated })
 }
 
 /// The content of one file.
@@ -67,7 +71,8 @@ enum Part {
 }
 
 impl Part {
-    fn read(text: &str) -> Result<Part, HistoryError> {
+    /// Also returns whether every send and poll states its time.
+    fn read(text: &str) -> Result<(Part, bool), HistoryError> {
         let mut tool = None;
         for line in text.lines().take(FIRST_LINES_MAX) {
             tool = Tool::of(line.trim());
@@ -76,10 +81,14 @@ impl Part {
             }
         }
 
-        match tool {
-            None => read(text).map(|(config, events)| Part::History(config, events)),
-            Some(tool) => lines(tool, text).map(|lines| Part::Printed(tool, lines)),
-        }
+        let Some(tool) = tool else {
+            let (config, events, is_dated) = read_dated(text)?;
+            return Ok((Part::History(config, events), is_dated));
+        };
+
+        let part = Part::Printed(tool, lines(tool, text)?);
+        let is_dated = part.has_times();
+        Ok((part, is_dated))
     }
 
     fn has_times(&self) -> bool {
