@@ -116,7 +116,7 @@ impl Probe {
         }
     }
 
-    /// The time for all tasks: the patience of a default producer, one change of an ISR, and one
+    /// The time for each task: the patience of a default producer, one change of an ISR, and one
     /// first rebalance.
     pub fn bound(brokers: &BrokerConfig) -> Duration {
         ProducerConfig::default().delivery_timeout
@@ -185,10 +185,11 @@ impl Probe {
                 }
                 self.producer.end_transaction(now, true, net);
             }
-            Task::Done => self.recorder.notify(),
+            Task::Done => {}
         }
 
         self.recorder.state().probe = Some(self.task);
+        self.recorder.notify();
     }
 
     fn record_deliveries(&mut self) {
@@ -213,7 +214,11 @@ impl Probe {
 
     /// Works on the present task, and returns the next one if it is done.
     fn advance(&mut self, net: &mut Endpoint) -> Option<Task> {
+        // No event announces the records that `max.poll.records` has held back.
         self.consumer.poll(self.world.now(), net);
+        while self.consumer.has_fetched() {
+            self.consumer.poll(self.world.now(), net);
+        }
         self.record_deliveries();
 
         let is_ready = self.producer.transaction() == Some(TransactionState::Ready);

@@ -340,8 +340,8 @@ pub enum ViolationKind {
     #[error("after everything was healed, a reader did not reach its end in {seconds} s")]
     Unreadable { seconds: u64 },
     #[error(
-        "after everything was healed, a new client with default settings could not {task} in \
-         {seconds} s"
+        "in a test that began when the run ended, a new client with default settings could not \
+         {task} in {seconds} s"
     )]
     ProbeFailed { task: &'static str, seconds: u64 },
 }

@@ -307,7 +307,7 @@ impl Process for Broker {
     fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
         self.cx.now = self.cx.world.now();
         match &mut event {
-            Event::Frame(conn, frame) => match self.cx.connections.receive(*conn, frame, net) {
+            Event::Frame(conn, frame) => match self.cx.connections.receive(*conn, frame) {
                 Received::Request(frame) => self.handle_request(*conn, frame, net),
                 Received::Waits => {}
                 Received::NotOurs => self.poll_channels(Wakeup::Event(&mut event), net),

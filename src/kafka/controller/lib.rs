@@ -670,14 +670,6 @@ impl Controller {
         }
     }
 
-    fn receive(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
-        self.connections.put_off(conn, frame, net);
-        // The connection was closed because it had sent too many requests.
-        if !self.connections.owns(conn) {
-            self.forget(conn);
-        }
-    }
-
     fn close(&mut self, conn: ConnId, net: &mut Endpoint) {
         net.close(conn);
         self.forget(conn);
@@ -730,7 +722,7 @@ impl Process for Controller {
         if !is_handled {
             match event {
                 Event::Accepted(conn) => self.connections.open(conn, net),
-                Event::Frame(conn, frame) => self.receive(conn, frame.into_bytes(), net),
+                Event::Frame(conn, frame) => self.connections.put_off(conn, frame.into_bytes()),
                 Event::Closed(conn) => self.forget(conn),
                 Event::Connected(_) => {}
                 Event::IoReady => self.release(net),

@@ -14,10 +14,6 @@ use faultline_world::{BytesList, ConnId, Disk, Endpoint, IoWait, Time, World};
 use kafka_protocol::protocol::{Request, StrBytes};
 use rustc_hash::FxHashMap;
 
-/// The most requests that may wait on one connection. Clients keep only a few in flight, so more is
-/// abuse. A real broker would stop reading from the socket.
-const WAITING_MAX: usize = 1_000;
-
 /// The destination of a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplyTo {
@@ -30,6 +26,9 @@ struct Connection {
     /// The client's address as Kafka prints it: `/127.0.0.1` (`InetAddress.toString`).
     client_host: StrBytes,
     is_muted: bool,
+    /// The requests that have arrived, in order. A real socket is not read until its request has
+    /// ended, so it has at most one here. In a simulation this queue stands for the buffers of TCP,
+    /// and has no limit.
     waiting: VecDeque<Bytes>,
     /// The client id and the size of the last request. They are recorded only if there are quotas.
     client: (StrBytes, usize),
@@ -303,7 +302,7 @@ impl Connections {
     }
 
     /// Takes the frame if it comes from one of our clients.
-    pub fn receive(&mut self, conn: ConnId, frame: &mut BytesList, net: &mut Endpoint) -> Received {
+    pub fn receive(&mut self, conn: ConnId, frame: &mut BytesList) -> Received {
         let is_serving = self.is_serving();
         let Some(connection) = self.by_id.get_mut(&conn) else { return Received::NotOurs };
         let frame = std::mem::take(frame).into_bytes();
@@ -313,7 +312,7 @@ impl Connections {
             connection.is_muted = true;
             return Received::Request(frame);
         }
-        self.put_off(conn, frame, net);
+        self.put_off(conn, frame);
         Received::Waits
     }
 
@@ -327,11 +326,8 @@ impl Connections {
 
     /// Queues a request for [`Connections::next_runnable`].
     #[inline(never)]
-    pub fn put_off(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
+    pub fn put_off(&mut self, conn: ConnId, frame: Bytes) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
-        if connection.waiting.len() == WAITING_MAX {
-            return self.close(conn, net);
-        }
         if !connection.is_muted && connection.waiting.is_empty() {
             self.runnable.push_back(conn);
         }

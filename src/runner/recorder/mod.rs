@@ -130,6 +130,8 @@ pub struct RunState {
     pub stop_sending: bool,
     /// Partitions whose end the final reader has not reached, once there is one.
     pub unread: Option<BTreeSet<TopicPartition>>,
+    /// The sum of the final reader's positions in those of them whose end it knows.
+    pub(crate) final_positions: i64,
     /// No topic gains partitions, so all records of a key must go to one partition.
     pub keys_stay: bool,
     /// The partition of each topic and record key.
@@ -148,6 +150,8 @@ pub struct RunState {
     pub(crate) resumed_at: BTreeMap<Name, Time>,
     /// The last time at which a fault or the healing started a server.
     pub(crate) last_start: Option<Time>,
+    /// The latest time at which a broker's log recovery ends, if one has taken notably long.
+    pub(crate) recovered_at: Option<Time>,
     /// The space that the brokers' logs have taken so far, if their disks have a size.
     pub disk_use: DiskUse,
     /// The brokers that must stay down, because `change-id` has retired their id or has not
@@ -273,6 +277,11 @@ impl Recorder {
             state.topics.name(machine, &mut observation);
             if matches!(observation, Observation::Log(_, LogEvent::OfTopic { .. })) {
                 return;
+            }
+
+            if let Observation::Broker(BrokerEvent::Recovering { needs_ms }) = observation {
+                let end = at + Duration::from_millis(needs_ms);
+                state.recovered_at = state.recovered_at.max(Some(end));
             }
 
             let matters = state.may_be_awaited(&observation);

@@ -1,5 +1,6 @@
 //! The fourth phase: a new consumer reads every partition, and the logs on the disks are checked.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -19,8 +20,8 @@ use crate::recorder::RunState;
 use crate::workload::ConsumeProcess;
 
 impl Supervisor {
-    /// Reads every partition from its beginning. A partition that cannot be read to its end is a
-    /// violation.
+    /// Reads every partition from its beginning. The read continues while it makes progress, and a
+    /// partition that cannot be read to its end is a violation.
     pub async fn final_read(&self) -> Result<(), String> {
         let partitions: Vec<TopicPartition> =
             self.partitions().into_iter().map(TopicPartition::plain).collect();
@@ -40,12 +41,19 @@ impl Supervisor {
         };
 
         let began = self.testbed.now();
-        let waited = self.await_progress(PHASE_MAX, is_read, missing).await;
-        if waited != Waited::Done {
+        loop {
+            let before = progress(&self.recorder.state());
+            let waited = self.await_progress(PHASE_MAX, is_read, missing).await;
+            if waited == Waited::Done {
+                return Ok(());
+            }
+
             self.check_commands()?;
-            self.note_unreadable(self.testbed.now().since(began));
+            if waited == Waited::Hopeless || progress(&self.recorder.state()) <= before {
+                self.note_unreadable(self.testbed.now().since(began));
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     fn note_unreadable(&self, waited: Duration) {
@@ -115,6 +123,13 @@ impl Supervisor {
             state.push(now, member, TraceKind::Unfinished { partition: partition.name, from, to });
         }
     }
+}
+
+/// Grows when the final reader finishes a partition or advances in one. It cannot grow forever,
+/// because only the positions before a known end count.
+fn progress(state: &RunState) -> (Reverse<usize>, i64) {
+    let unread = state.unread.as_ref().map_or(0, BTreeSet::len);
+    (Reverse(unread), state.final_positions)
 }
 
 /// A violation for each partition whose end the final reader has not reached.

@@ -112,7 +112,7 @@ impl Supervisor {
     }
 
     /// Returns whether every replica gets in sync. The timeout is extended while the lag shrinks,
-    /// because small fetches or a throttle can exceed any fixed timeout.
+    /// because small fetches or a throttle can exceed any fixed timeout. So can a log recovery.
     pub async fn await_replicas(&self, partitions: &[TopicPartition]) -> bool {
         let are_whole = holds_for_all(partitions, Partition::is_whole);
         let missing = |state: &RunState| Missing {
@@ -130,7 +130,7 @@ impl Supervisor {
             }
 
             let lag = lag_of(&self.recorder.state(), partitions);
-            if lag >= lag_before {
+            if lag >= lag_before && !self.awaits_log_recovery() {
                 return false;
             }
 
@@ -138,6 +138,12 @@ impl Supervisor {
             timeout = STALL_TIMEOUT;
             lag_before = lag;
         }
+    }
+
+    /// Whether a broker still recovers its logs, or has had too little time to catch up since.
+    fn awaits_log_recovery(&self) -> bool {
+        let recovered_at = self.recorder.state().recovered_at;
+        recovered_at.is_some_and(|at| self.testbed.now() < at + STALL_TIMEOUT)
     }
 
     fn note_broken_partitions(&self, partitions: &[TopicPartition]) {

@@ -27,13 +27,18 @@ impl Supervisor {
             Probe::new(world, plan, bootstrap, recorder)
         });
         let bound = Probe::bound(&self.variant.cluster.config);
-        self.wait_at_most(bound, |state| state.probe == Some(Task::Done)).await;
+        loop {
+            let current = self.recorder.state().probe;
+            let Some(task) = current.and_then(Task::words) else { return };
 
-        let mut state = self.recorder.state();
-        if let Some(task) = state.probe.and_then(Task::words) {
-            let violation = ViolationKind::ProbeFailed { task, seconds: bound.as_secs() };
-            state.cluster.violate(ended_at, subject, violation);
-            state.trace_violations();
+            let has_advanced = self.wait_at_most(bound, |state| state.probe != current).await;
+            if !has_advanced {
+                let violation = ViolationKind::ProbeFailed { task, seconds: bound.as_secs() };
+                let mut state = self.recorder.state();
+                state.cluster.violate(ended_at, subject, violation);
+                state.trace_violations();
+                return;
+            }
         }
     }
 

@@ -21,6 +21,7 @@ use crate::recorder::{Recorder, RunState};
 use crate::testbed::Testbed;
 
 /// The simulated time that each of booting, creating topics, healing and the final read may take.
+/// The waits for replicas and readers last longer while those make progress.
 pub(super) const PHASE_MAX: Duration = Duration::from_secs(300);
 /// The simulated time by which workloads may exceed their schedule. A producer fails after its
 /// `delivery.timeout.ms`, so only a hang reaches this limit.

@@ -174,13 +174,19 @@ impl ConsumeProcess {
         let Some(until) = &mut self.until else { return };
         let mut state = self.recorder.state();
 
+        let mut positions = 0;
         let read = until.extract_if(.., |partition, end| {
             let Some(end) = *end else { return false };
             let Some(position) = self.consumer.position(partition) else { return false };
             let latest = state.topics.latest(*partition);
-            position >= end || state.cluster.has_nothing_from(&latest, position)
+            let is_read = position >= end || state.cluster.has_nothing_from(&latest, position);
+            if !is_read {
+                positions += position.0;
+            }
+            is_read
         });
         let read: Vec<TopicPartition> = read.map(|(partition, _)| partition).collect();
+        state.final_positions = positions;
 
         // Finished partitions are paused, so that fetches do not wait for them.
         self.consumer.pause(&read);

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use faultline_config::{ClientProfile, ConsumerConfig, ProducerConfig, Scope, Trait};
+use faultline_protocol::defect::Release;
 
 use super::{AxisValue, CHECKED, release, report_conflict};
 use crate::clients::{self, Written};
@@ -49,7 +50,19 @@ fn producer(
     let settings = supported_settings(written, scope, draft, point, diagnostics);
     let is_set = |key: &str| settings.iter().any(|(own, _)| same_key(own, key, Some(scope)));
 
-    let defaults = producer_defaults(library, release(draft, point));
+    // KIP-91 replaced the old rule (`ProducerBatch.maybeExpire`) in Kafka 2.1.
+    let release = release(draft, point);
+    let has_old_expiry = library.is_java() && release.is_some_and(|it| it < Release(2, 1));
+    if has_old_expiry && !is_set("delivery.timeout.ms") {
+        diagnostics.note_once(
+            "before Kafka 2.1, a batch expired after it had waited `request.timeout.ms` (30 s by \
+             default) to be sent. That is not modelled, so batches get `delivery.timeout.ms` \
+             (120 s by default), and too few sends may fail. To come close, set \
+             `delivery.timeout.ms` to `request.timeout.ms` plus `linger.ms`",
+        );
+    }
+
+    let defaults = producer_defaults(library, release);
     let mut config = ProducerConfig { client_id: written.name.clone(), ..defaults };
     for (key, value) in &settings {
         config.set(key, value).expect(CHECKED);

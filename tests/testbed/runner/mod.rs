@@ -6,6 +6,7 @@ mod faults;
 mod large_runs;
 mod members;
 mod mirror;
+mod own_limits;
 mod restarts;
 mod rolls;
 mod starts;

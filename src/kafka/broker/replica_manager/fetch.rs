@@ -11,7 +11,7 @@ use faultline_protocol::observe::Limit;
 use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
 use faultline_protocol::{ErrorCode, Few, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
-use faultline_world::{BytesList, Endpoint};
+use faultline_world::Endpoint;
 use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
 use kafka_protocol::protocol::StrBytes;
 
@@ -326,20 +326,21 @@ impl ReplicaManager {
         };
 
         let bytes_max = asked.read.bytes_max.min(fetch.bytes_max.saturating_sub(outcome.bytes));
-        let read = ReadRequest { bytes_max, at_least_one: outcome.bytes == 0, ..asked.read };
+        let mut read = ReadRequest { bytes_max, at_least_one: outcome.bytes == 0, ..asked.read };
+
+        // Kafka reads records from the disk only when it sends them, because `LogSegment.read`
+        // returns a slice of the file. `ReplicaManager.readFromLog` drops a throttled slice unread.
+        let is_throttled = self.has_throttled
+            && self.partitions.get(&key).is_some_and(|hosted| hosted.is_held_back(fetch.reader));
+        if is_throttled && self.sends_too_much(cx) {
+            read.bytes_max = 0;
+            read.at_least_one = false;
+        }
+
         match self.read_or_refer(cx, fetch, key, &read, update_fetch_state) {
-            Ok((mut data, effects)) => {
+            Ok((data, effects)) => {
                 if effects != Effects::default() {
                     self.apply_effects(cx, key, effects);
-                }
-
-                let is_throttled = self.has_throttled
-                    && self
-                        .partitions
-                        .get(&key)
-                        .is_some_and(|hosted| hosted.is_held_back(fetch.reader));
-                if is_throttled && self.sends_too_much(cx) {
-                    data.records = BytesList::new();
                 }
 
                 outcome.bytes += data.records.len();
