@@ -189,7 +189,7 @@ causes! {
     /// below is not told, and stops at a batch from before its log end
     /// (`UnexpectedAppendOffsetException`).
     LogStartsWithinBatch: KnownDefect("unconfirmed");
-    /// A power loss has brought deleted records back, and not their leader epochs
+    /// A crash or a power loss has brought deleted records back, and not their leader epochs
     /// (`AbstractFetcherThread.truncateToHighWatermark`).
     DeletedRecordsWithoutEpochs: KnownDefect("unconfirmed");
     /// The leader sent AlterPartition twice, and gave the change up when the second copy was

@@ -24,8 +24,6 @@ enum Problem {
 // FIXME: Each of these is a false alarm, a defect that the checker cannot name, or a missing
 // answer.
 const OPEN: &[(&str, Problem)] = &[
-    ("open-alarms/back-to-start-without-loss", Problem::Alarm("consumer-position")),
-    ("open-alarms/empty-replica-joins", Problem::Alarm("candidate-completeness")),
     ("open-alarms/follower-stays-out", Problem::Alarm("liveness")),
     ("open-alarms/partition-without-owner", Problem::Alarm("stuck-group")),
     ("open-alarms/share-partition-unassigned", Problem::Alarm("broken-promise")),

@@ -810,7 +810,11 @@ fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
         "truncates" => LogEvent::Truncated {
             from: log_end,
             to: Offset(step.at(2)),
-            reason: TruncationReason::DivergingEpoch,
+            reason: if step.has("to-hw") {
+                TruncationReason::HighWatermark
+            } else {
+                TruncationReason::DivergingEpoch
+            },
         },
         "deletes" => {
             let reason = match step.words[3] {

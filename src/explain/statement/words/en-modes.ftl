@@ -757,7 +757,7 @@ mode-log-starts-within-batch = the leader's log started within a batch
     .rule = If a leader's log begins within a batch, a follower cannot detect an earlier divergence.
 
 mode-deleted-records-without-epochs = deleted records returned without their epochs
-    .rule = A power loss can bring deleted records back without their epochs. Their follower cannot find a divergence.
+    .rule = A restart can bring deleted records back without their epochs. Their follower cannot find a divergence, and may forget its log end.
 
 mode-late-isr-change = an abandoned ISR change succeeded late
     .rule = The controller can accept a late copy of an ISR change that the leader has abandoned.

@@ -636,7 +636,7 @@ mode-log-starts-within-batch = Leader 的日志起点落在批次中间
     .rule = Leader 的日志起点落在批次中间时，Follower 无法发现更早的日志分叉。
 
 mode-deleted-records-without-epochs = 已删除的消息重现，却没有了 epoch
-    .rule = 断电可能让已删除的消息重现，却不恢复它们的 epoch，Follower 因此发现不了日志分叉。
+    .rule = 重启可能让已删除的消息重现，却不恢复它们的 epoch，Follower 因此发现不了日志分叉，还可能丢掉日志末尾的 offset。
 
 mode-late-isr-change = 已放弃的 ISR 变更后来生效
     .rule = Leader 已放弃的 ISR 变更请求迟到后，仍可能被 Controller 接受。

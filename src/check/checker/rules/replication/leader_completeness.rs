@@ -3,8 +3,9 @@
 //! This file decides on every loss of committed records. Kafka may lose what the leader of an
 //! unclean election lacks, and what the last replica that could lead had not flushed when it lost
 //! power. A disk that lies exempts only what its own machine lost. A crash of a process, an orderly
-//! stop or a network fault never exempts a loss.
+//! stop or a network fault never exempts the loss of a record that nobody has deleted.
 
+use faultline_protocol::observe::TruncationReason;
 use faultline_trace::{Gone, range};
 
 use crate::rules::prelude::*;
@@ -93,8 +94,8 @@ pub fn loss(
     Some((restart, from..restarted_at))
 }
 
-/// The power loss or disk fault that took a new leader's records from `from` on, if Kafka could not
-/// have known a better replica.
+/// The power loss, disk fault or old checkpoint that took a new leader's records from `from` on, if
+/// Kafka could not have known a better replica.
 fn lost_by_disk(
     state: &ClusterState,
     partition: &Partition,
@@ -102,6 +103,15 @@ fn lost_by_disk(
     from: Offset,
 ) -> Option<Exemption> {
     let lost = lost_copy(state, partition, leader.broker, from)?;
+
+    // That truncation took only deleted records, so any later ones need a reason of their own.
+    if lost.cause() == Cause::DeletedRecordsWithoutEpochs {
+        let (_, truncated) = leader.log.removal(from);
+        if truncated.end < partition.high_watermark {
+            return lost_by_disk(state, partition, leader, truncated.end);
+        }
+        return Some(lost);
+    }
 
     // The ISR may also be empty, if the leader was fenced again before it heard of its election.
     let is_last = partition.isr.iter().all(|member| *member == leader.broker);
@@ -165,6 +175,11 @@ pub fn lost_copy(
             Some(power_loss?.causing(Cause::DiskReplaced))
         }
         Gone::FlushedAndLost | Gone::Restart => corruption(),
+        Gone::Truncated(TruncationReason::HighWatermark) => state
+            .search_exemptions(Durability, Subject::Replica(id, broker))
+            .by(Cause::DeletedRecordsWithoutEpochs)
+            .covering(offset)
+            .find(),
         Gone::NeverHad | Gone::Truncated(_) | Gone::Expired | Gone::TopicDeleted => None,
     }
 }

@@ -1,6 +1,6 @@
 //! Applies the changes of a replica's log: appends, loads, truncations, deletions and compactions.
 
-use faultline_protocol::observe::{LogEvent, LogStartReason, Sequences};
+use faultline_protocol::observe::{LogEvent, LogStartReason, Sequences, TruncationReason};
 use faultline_scenario::{Action, AdminAction};
 use faultline_trace::machine_of;
 
@@ -171,6 +171,9 @@ impl ClusterState {
                     .over(Offset::ZERO..to)
                     .lasting();
             }
+            LogEvent::Truncated { from, to, reason: TruncationReason::HighWatermark } => {
+                self.note_truncation_without_epochs(id, broker, to..from);
+            }
             LogEvent::StartMoved { to, .. } => {
                 let gone = replica.range(replica.log.log_start(), to);
                 let epochs = gone.chunk_by(|one, next| one.leader_epoch == next.leader_epoch);
@@ -200,6 +203,24 @@ impl ClusterState {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// A follower truncates to its high watermark, which comes from an old checkpoint. If it has
+    /// loaded only records that it had deleted, it thereby forgets how far its log had come.
+    fn note_truncation_without_epochs(
+        &mut self,
+        id: TopicPartition,
+        broker: BrokerId,
+        offsets: Range<Offset>,
+    ) {
+        let own = Subject::Replica(id, broker);
+        let cause = Cause::DeletedRecordsWithoutEpochs;
+        self.exemptions.end(self.now, Durability, own, cause);
+
+        let search = self.search_exemptions(Order, own).by(cause);
+        if let Some(load) = search.covering(offsets.end + -1).find() {
+            self.exemptions.follow(self.now, Durability, own, load).over(offsets).lasting();
         }
     }
 
