@@ -77,8 +77,10 @@ impl ClusterState {
 
         let is_unloaded =
             |other: &Partition| other.replica(broker).is_none_or(|replica| !replica.is_loaded);
-        let mut suspects =
-            self.partitions.values().filter(|other| known.has_failed_dir || is_unloaded(other));
+        // A broker loads all its logs before it hears of any deletion (`LogManager.loadLogs`).
+        let undropped = self.deleted.values().filter(|other| !other.dropped_by.contains(&broker));
+        let stored = self.partitions.values().chain(undropped);
+        let mut suspects = stored.filter(|other| known.has_failed_dir || is_unloaded(other));
         suspects.find_map(|other| self.corruption(other.id, broker, FileKind::ALL, ALL_OFFSETS))
     }
 

@@ -159,6 +159,9 @@ impl ClusterState {
             self.brokers.dead_since.insert(broker, self.now.at);
         }
 
+        for partition in self.deleted.values_mut() {
+            partition.note_loaded(broker, false);
+        }
         for partition in
             self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some())
         {

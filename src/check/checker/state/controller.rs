@@ -1,7 +1,9 @@
 //! Applies the controller's committed changes of partitions: creations, elections, changes of the
 //! ISR, and deletions.
 
-use faultline_protocol::observe::{ControllerEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{
+    ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
+};
 
 use super::partition::Election;
 use crate::rules::controller::partition_epoch_went_back;
@@ -207,9 +209,15 @@ impl ClusterState {
         }
     }
 
-    /// A broker that has not heard of the deletion still lets consumers advance.
-    pub(super) fn observe_deleted(&mut self, observation: &Observation) {
-        use Observation::{Replica, Response};
+    /// A broker that has not heard of the deletion still loads its log, and lets consumers advance.
+    pub(super) fn observe_deleted(&mut self, broker: BrokerId, observation: &Observation) {
+        use Observation::{Log, Replica, Response};
+        if let Log(id, LogEvent::Loaded { .. }) = observation
+            && let Some(known) = self.deleted.get_mut(id)
+        {
+            known.note_loaded(broker, true);
+        }
+
         let (Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. })
         | Response(id, ResponseEvent::Served { to: offset, .. })
         | Response(id, ResponseEvent::LatestOffset { offset })) = observation

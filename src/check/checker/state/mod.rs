@@ -256,7 +256,7 @@ impl ClusterState {
         if !self.deleted.is_empty()
             && observation.partition().is_some_and(|id| self.deleted.contains_key(&id))
         {
-            return self.observe_deleted(observation);
+            return self.observe_deleted(broker, observation);
         }
 
         match observation {

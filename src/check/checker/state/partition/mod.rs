@@ -270,6 +270,13 @@ impl Partition {
         self.takeovers[first..].iter().map(|takeover| takeover.leader)
     }
 
+    /// Notes whether a broker's process has loaded its replica. This adds no replica.
+    pub(super) fn note_loaded(&mut self, broker: BrokerId, is_loaded: bool) {
+        if let Some(replica) = self.logs.iter_mut().find(|replica| replica.broker == broker) {
+            replica.is_loaded = is_loaded;
+        }
+    }
+
     /// Notes where the log of a replica begins, if that replica leads.
     pub(super) fn note_log_start(&mut self, event: EventId, broker: BrokerId) {
         let Some(replica) = self.replica(broker) else { return };
