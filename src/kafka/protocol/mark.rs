@@ -98,6 +98,8 @@ marks! {
         TopicAddedDuringRefresh,
         /// A consumer retries a commit because of a partition that is gone.
         CommitRetriedForUnknownPartition,
+        /// A member releases partitions during a commit that began after its listener was called.
+        CommitAfterListener,
     }
 }
 

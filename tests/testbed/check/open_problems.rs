@@ -24,7 +24,6 @@ enum Problem {
 // FIXME: Each of these is a false alarm, a defect that the checker cannot name, or a missing
 // answer.
 const OPEN: &[(&str, Problem)] = &[
-    ("open-alarms/partition-without-owner", Problem::Alarm("stuck-group")),
     ("open-alarms/share-partition-unassigned", Problem::Alarm("broken-promise")),
     ("open-answers/first-after-bounce", Problem::NoHarm),
     ("open-answers/last-batch-first", Problem::NoHarm),

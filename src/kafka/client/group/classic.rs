@@ -23,7 +23,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::assignors::{Subscriber, assign};
-use super::commits::{CommitId, CommitRequestManager};
+use super::commits::{CommitId, CommitRequestManager, ListenerCall};
 use super::context::{Context, GroupRequest, GroupStep};
 use super::membership::{AssignmentChange, Member, Membership, MembershipRequest};
 use super::wire::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
@@ -55,7 +55,7 @@ enum Prepare {
     /// The member waits for the commit of its positions, at most until this time.
     Committing(CommitId, Time),
     /// The application has been notified, and releases its partitions with the next poll.
-    Revoking,
+    Revoking(ListenerCall),
     Done,
 }
 
@@ -74,7 +74,7 @@ enum Rebalance {
     Synced(Bytes),
     /// The member applies this assignment after the application has released the revoked
     /// partitions.
-    Revoking(Vec<TopicPartition>),
+    Revoking(Vec<TopicPartition>, ListenerCall),
 }
 
 /// The timers of Kafka's `Heartbeat`.
@@ -147,9 +147,9 @@ impl Membership for ClassicMembership {
         // `onJoinComplete`). Here that takes two, and no record may be returned between them.
         let is_revoking = match self.prepare {
             Prepare::Committing(..) => !config.partition_assignment_strategy.is_cooperative(),
-            Prepare::Revoking => true,
+            Prepare::Revoking(_) => true,
             Prepare::NotStarted | Prepare::Done => {
-                matches!(self.rebalance, Some(Rebalance::Revoking(_)))
+                matches!(self.rebalance, Some(Rebalance::Revoking(..)))
             }
         };
         !awaits && !self.heartbeat.is_cut_off && !is_revoking
@@ -171,10 +171,15 @@ impl Membership for ClassicMembership {
         self.needs_rejoin |= self.state == State::Stable && self.is_assignment_outdated(step, cx);
         match self.rebalance.take() {
             Some(Rebalance::Synced(assignment)) => self.on_join_complete(step, cx, assignment),
-            Some(Rebalance::Revoking(assigned)) if !commits.has_manual_commit() => {
-                Some(AssignmentChange::Replace(assigned))
+            Some(Rebalance::Revoking(assigned, mut listener)) => {
+                listener.on_poll(commits);
+                if listener.has_returned(commits) {
+                    return Some(AssignmentChange::Replace(assigned));
+                }
+                self.rebalance = Some(Rebalance::Revoking(assigned, listener));
+                None
             }
-            Some(waiting @ (Rebalance::Joined { .. } | Rebalance::Revoking(_))) => {
+            Some(waiting @ Rebalance::Joined { .. }) => {
                 self.rebalance = Some(waiting);
                 None
             }
@@ -316,11 +321,14 @@ impl ClassicMembership {
                 cx.network.wake_by(until)
             }
             Prepare::Committing(..) => self.revoke_before_join(step, cx),
-            Prepare::Revoking if !commits.has_manual_commit() => {
-                self.prepare = Prepare::Done;
-                return Some(AssignmentChange::Clear);
+            Prepare::Revoking(ref mut listener) => {
+                listener.on_poll(commits);
+                if listener.has_returned(commits) {
+                    self.prepare = Prepare::Done;
+                    return Some(AssignmentChange::Clear);
+                }
             }
-            Prepare::Revoking | Prepare::Done => {}
+            Prepare::Done => {}
         }
 
         let may_join =
@@ -350,7 +358,7 @@ impl ClassicMembership {
         } else {
             RebalanceEvent::Revoked(owned)
         });
-        self.prepare = Prepare::Revoking;
+        self.prepare = Prepare::Revoking(ListenerCall::default());
         cx.network.wake_by(step.now);
     }
 
@@ -578,7 +586,7 @@ impl ClassicMembership {
 
         // A second rebalance assigns the revoked partitions to their next owner (KIP-429).
         self.needs_rejoin = true;
-        self.rebalance = Some(Rebalance::Revoking(assigned));
+        self.rebalance = Some(Rebalance::Revoking(assigned, ListenerCall::default()));
         None
     }
 

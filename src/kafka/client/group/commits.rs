@@ -87,6 +87,35 @@ struct PendingCommit {
     is_in_flight: bool,
 }
 
+/// One call of the application's rebalance listener, which may commit the revoked partitions.
+///
+/// Kafka calls the listener and removes the partitions within one poll
+/// (`ConsumerCoordinator.onJoinComplete`). Here the call lasts from one poll to the next, and then
+/// until its commits have ended. Later commits do not prolong it, because they could follow each
+/// other without a gap.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct ListenerCall {
+    /// The first commit that is not the listener's. It is known from the next poll on.
+    first_later: Option<CommitId>,
+}
+
+impl ListenerCall {
+    /// Notes that the application has polled again.
+    pub fn on_poll(&mut self, commits: &CommitRequestManager) {
+        self.first_later.get_or_insert(CommitId(commits.next_id));
+    }
+
+    pub fn has_returned(self, commits: &CommitRequestManager) -> bool {
+        let Some(first_later) = self.first_later else { return false };
+        let manual = commits.pending.iter().filter(|commit| !commit.is_automatic);
+        let Some(oldest) = manual.map(|commit| commit.id).min() else { return true };
+
+        let has_returned = first_later <= oldest;
+        KafkaMark::CommitAfterListener.hit_if(has_returned);
+        has_returned
+    }
+}
+
 pub(crate) struct CommitRequestManager {
     auto_commit_at: Time,
     /// The time since which an automatic commit has been due without a coordinator.
@@ -119,10 +148,6 @@ impl CommitRequestManager {
 
     pub fn pending_since(&self) -> Option<Time> {
         self.pending.iter().map(|commit| commit.began_at).min()
-    }
-
-    pub fn has_manual_commit(&self) -> bool {
-        self.pending.iter().any(|commit| !commit.is_automatic)
     }
 
     pub fn take_results(&mut self) -> Vec<CommitResult> {

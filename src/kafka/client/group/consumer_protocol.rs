@@ -22,7 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use uuid::Uuid;
 
-use super::commits::{CommitId, CommitRequestManager};
+use super::commits::{CommitId, CommitRequestManager, ListenerCall};
 use super::context::{Context, GroupRequest, GroupStep};
 use super::membership::{AssignmentChange, Member, Membership, MembershipRequest};
 use super::{Closing, RebalanceEvent};
@@ -66,7 +66,7 @@ enum ReconcileStage {
     Begun,
     Committing(CommitId),
     /// The application has been notified, and releases the revoked partitions with the next poll.
-    Revoking,
+    Revoking(ListenerCall),
 }
 
 struct Reconciliation {
@@ -298,8 +298,11 @@ impl ConsumerMembershipManager {
             }
             ReconcileStage::Committing(id) if commits.is_pending(id) => Some(stage),
             ReconcileStage::Committing(_) => begin_revoking(step, cx, &assigned),
-            ReconcileStage::Revoking if commits.has_manual_commit() => Some(stage),
-            ReconcileStage::Revoking => None,
+            ReconcileStage::Revoking(mut listener) => {
+                listener.on_poll(commits);
+                let has_returned = listener.has_returned(commits);
+                if has_returned { None } else { Some(ReconcileStage::Revoking(listener)) }
+            }
         };
         if let Some(stage) = next {
             self.reconciliation = Some(Reconciliation { to, assigned, stage });
@@ -483,7 +486,7 @@ fn begin_revoking(
     assigned: &[TopicPartition],
 ) -> Option<ReconcileStage> {
     let is_revoking = cx.revoke(step, assigned);
-    if is_revoking { Some(ReconcileStage::Revoking) } else { None }
+    if is_revoking { Some(ReconcileStage::Revoking(ListenerCall::default())) } else { None }
 }
 
 impl Heartbeat {
