@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
-use faultline_checker::reference::{CalmRun, Seen, Sight};
+use faultline_checker::reference::{CalmRun, Promise, Seen, Sight};
 use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::calm::Change;
 use faultline_scenario::{Role, Variant, calm, parse};
 use faultline_trace::{MemberEvent, TraceKind, TransactionCall};
+use faultline_world::name::Name;
 
 /// The model's input for one run.
 struct Evidence {
@@ -113,6 +115,60 @@ fn a_deposed_coordinator_exempts_only_the_transaction_that_it_has_rejected() {
     let file = include_str!("../../fixtures/cases/commit-at-deposed-coordinator.toml");
     check(file, reject_another, "ended with INVALID_TXN_STATE");
     check(file, reject_later, "ended with INVALID_TXN_STATE");
+}
+
+const INTERRUPTED_INITIALIZATION: &str =
+    include_str!("../../fixtures/cases/share-initialization-interrupted.toml");
+
+/// The partitions of each assignment.
+fn assignments(evidence: &mut Evidence) -> impl Iterator<Item = &mut Vec<Name>> {
+    evidence.seen.iter_mut().filter_map(|seen| match &mut seen.sight {
+        Sight::Event(TraceKind::Member(MemberEvent::Owns { partitions })) => Some(partitions),
+        _ => None,
+    })
+}
+
+#[test]
+fn a_share_partition_may_await_its_initialization_only_if_no_member_has_had_it() {
+    let assign_earlier = |evidence: &mut Evidence| {
+        assignments(evidence).next().expect("it has a member").push("orders-1".into());
+    };
+    check(
+        INTERRUPTED_INITIALIZATION,
+        assign_earlier,
+        "no member of jobs has it. That was in step 4",
+    );
+}
+
+#[test]
+fn an_interrupted_initialization_must_be_retried() {
+    let never_assign = |evidence: &mut Evidence| {
+        for partitions in assignments(evidence) {
+            partitions.retain(|partition| partition.as_str() != "orders-1");
+        }
+    };
+    check(INTERRUPTED_INITIALIZATION, never_assign, "no member of jobs has it. That was in step 5");
+}
+
+#[test]
+fn only_the_failure_of_a_server_interrupts_an_initialization() {
+    let file = parse("calm", "", INTERRUPTED_INITIALIZATION).expect("it is valid");
+    let variant = &file.variants[0];
+    let mut steps = calm::steps(variant, None).expect("it is calm");
+    for change in steps.iter_mut().flat_map(|step| &mut step.changes) {
+        if *change == Change::ServerExit {
+            *change = Change::MessageFailure;
+        }
+    }
+
+    let is_reported = |seed| {
+        let outcome = run_one(&file, 0, seed, RunOptions::default());
+        let seen = outcome.seen.as_ref().expect("it was compared");
+        let history = &outcome.history;
+        let run = CalmRun { variant, steps: &steps, origin: outcome.started_at, history, seen };
+        run.check().is_err_and(|found| found.promise == Promise::Assignment)
+    };
+    assert!((file.seed..file.seed + 100).any(is_reported));
 }
 
 #[test]

@@ -304,7 +304,7 @@ impl<'a> Model<'a> {
             Sight::Settled => {
                 self.logs.check_sends(now)?;
                 self.groups.values_mut().try_for_each(|group| group.check_settled(now))?;
-                self.shares.values().try_for_each(|group| group.check_settled(now))?;
+                self.shares.values_mut().try_for_each(|group| group.check_settled(now))?;
                 self.readers.values().try_for_each(|reader| reader.check_settled(now))
             }
             Sight::Partitions(_) | Sight::Config { .. } | Sight::Offsets { .. } if !is_settled => {

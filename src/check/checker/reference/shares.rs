@@ -1,11 +1,11 @@
 //! A share group gets each record until a member accepts or rejects it, or until the record has
 //! used up its deliveries (KIP-932).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_scenario::Workload;
-use faultline_scenario::calm::Change;
+use faultline_scenario::calm::{Change, Step};
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -23,8 +23,14 @@ pub struct ShareGroup<'a> {
     reads_committed: bool,
     delivery_limit: u32,
     lock: Duration,
+    initialize_retry_interval: Duration,
     /// The running members, each with its partitions.
     members: BTreeMap<Name, Vec<Name>>,
+    /// The partitions that any member has had. Their state is initialized.
+    initialized: BTreeSet<Name>,
+    /// The partitions whose initialization may have been interrupted, each with the time by which
+    /// the coordinator has retried it.
+    interrupted: BTreeMap<Name, Time>,
     /// The deliveries of each record, by its partition and its offset.
     records: BTreeMap<(Name, i64), Vec<Delivery>>,
     /// The last time at which it was still catching up.
@@ -66,7 +72,10 @@ impl<'a> ShareGroup<'a> {
             reads_committed: run.reads_committed(&member.name),
             delivery_limit: config.delivery_count_limit.unsigned_abs().into(),
             lock: config.lock_duration,
+            initialize_retry_interval: config.initialize_retry_interval,
             members: BTreeMap::new(),
+            initialized: BTreeSet::new(),
+            interrupted: BTreeMap::new(),
             records: BTreeMap::new(),
             busy_at: Time::ZERO,
         }
@@ -96,6 +105,13 @@ impl<'a> ShareGroup<'a> {
             }
             TraceKind::Member(MemberEvent::Owns { ref partitions }) => {
                 self.members.insert(member, partitions.clone());
+                for partition in partitions {
+                    self.initialized.insert(*partition);
+                    let is_late = self.interrupted.remove(partition).is_some();
+                    if is_late {
+                        self.busy_at = now.at;
+                    }
+                }
             }
             TraceKind::Member(MemberEvent::Ended { .. }) => {
                 self.members.remove(&member);
@@ -242,10 +258,45 @@ impl<'a> ShareGroup<'a> {
         })
     }
 
-    pub fn check_settled(&self, now: Now<'_>) -> Kept {
+    /// A group gets a new partition only when its coordinator has initialized the state. If a
+    /// failure interrupts that, the coordinator waits for its retry interval. That wait begins
+    /// again whenever the group's topics are loaded or stored
+    /// (`GroupMetadataManager.subscribedTopicsChangeMap` and `replay`).
+    fn note_interruptions(&mut self, now: Now<'_>) {
+        let retried_by = now.at + self.initialize_retry_interval;
+        let may_interrupt = may_move_coordinator(now.step);
+        let may_store_topics =
+            now.step.request().is_some() && !now.step.changes.iter().all(is_quiet);
+        if may_interrupt || may_store_topics {
+            for due in
+                self.interrupted.values_mut().filter(|due| now.origin + now.step.begins < **due)
+            {
+                *due = retried_by;
+            }
+        }
+        if !may_interrupt {
+            return;
+        }
+
+        for &member in self.members.keys() {
+            for partition in now.topics.partitions(self.topic_of(member)) {
+                if !self.initialized.contains(&partition) {
+                    self.interrupted.entry(partition).or_insert(retried_by);
+                }
+            }
+        }
+    }
+
+    pub fn check_settled(&mut self, now: Now<'_>) -> Kept {
+        self.note_interruptions(now);
+
         let group = self.name;
         for (&member, owned) in &self.members {
             for partition in now.topics.partitions(self.topic_of(member)) {
+                if self.interrupted.get(&partition).is_some_and(|due| now.at < *due) {
+                    continue;
+                }
+
                 let is_assigned = self.members.values().any(|own| own.contains(&partition));
                 ensure!(is_assigned, Assignment, partition, "no member of {group} has it");
                 ensure!(!owned.is_empty(), Assignment, partition, "{member} has no partition");
@@ -274,6 +325,12 @@ impl<'a> ShareGroup<'a> {
         }
         Ok(())
     }
+}
+
+/// Whether a group coordinator may lose its place, or fail to commit a write.
+fn may_move_coordinator(step: &Step) -> bool {
+    let is_of_server = step.has_outage() && !step.changes.contains(&Change::MessageFailure);
+    is_of_server || step.moves_leaders()
 }
 
 /// A new leader knows no locks, and a lock ends with its member's connection.
