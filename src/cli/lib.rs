@@ -173,14 +173,14 @@ pub struct RunArgs {
     pub paths: Vec<PathBuf>,
     #[command(flatten)]
     pub choice: Choice,
-    /// Run every variant under this many consecutive seeds.
+    /// Run every variant under exactly this many consecutive seeds. Without it and --seed, a
+    /// variant that keeps its limits gets further seeds, and one that fails there fails the file.
     #[arg(
         long,
         value_name = "N",
-        default_value_t = 1,
         value_parser = clap::value_parser!(u64).range(1..=1_000_000)
     )]
-    pub seeds: u64,
+    pub seeds: Option<u64>,
     /// The number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
@@ -194,8 +194,8 @@ pub struct RunArgs {
     /// Print every metric and every explanation, however long.
     #[arg(long, short)]
     pub verbose: bool,
-    /// Do not run the scenario again to find causes and fixes. Several scenarios never get these
-    /// experiments.
+    /// Play no further seeds, and do not run the scenario again to find causes and fixes. Several
+    /// scenarios get only the further seeds.
     #[arg(long)]
     pub no_experiments: bool,
     /// Open the report in the browser.

@@ -166,23 +166,22 @@ fn prose(line: &str, directory: impl AsRef<Path>) -> String {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_lucky_run_passes_and_names_a_seed_that_loses_a_record() {
-    let here = directory_with(&format!("{CLEAN_STOP}[expect]\n'*' = {{ lost = 0 }}\n"));
+fn a_lucky_run_without_a_limit_names_a_seed_that_loses_a_record() {
+    let here = directory_with(CLEAN_STOP);
     let text = prose("faultline run mine.toml", &here);
-    assert!(!text.contains("Nothing happened"), "{text}");
+    assert!(text.starts_with("DONE") && !text.contains("Nothing happened"), "{text}");
 
-    let (_, rest) = text.split_once(" of 200 seeds lose").expect(&text);
+    let (_, rest) = text.split_once(" seeds lose").expect(&text);
     assert!(rest.contains("acknowledged before replication"), "{text}");
 
     let command = rest.split('`').nth(1).expect(&text);
-    let output = shell(&format!("{command} --no-experiments"), &here);
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_ne!(first_run(command, &here)["metrics"]["lost"], 0);
 }
 
 #[test]
 fn chosen_seeds_get_no_further_ones() {
     let here = directory_with(&CLEAN_STOP.replace("\"1\"", "\"all\""));
-    for option in ["--seed 1", "--no-experiments", "--seeds 2"] {
+    for option in ["--seed 1", "--no-experiments", "--seeds 1", "--seeds 2"] {
         let text = prose(&format!("faultline run mine.toml {option}"), &here);
         assert!(text.starts_with("DONE") && !text.contains("Seeds"), "{text}");
     }

@@ -444,23 +444,6 @@ fn harm_on_a_thin_copy_is_a_failure_whose_file_fails_by_itself() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_run_that_passes_with_acks_1_names_a_seed_that_loses_records_on_slow_links() {
-    let here = directory_with(&fixture("acks-1-leader-crash"));
-    let output = shell("faultline run mine.toml --format json", &here);
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let slow = &report["runs"][0]["slow_links"];
-    assert_eq!((output.status.code(), &slow["harms"][0]["harm"]), (Some(0), &"lost".into()));
-
-    let options = format!(
-        "--seed {} --set 'latency=20ms..60ms and arrivals=random'",
-        slow["harms"][0]["seed"]
-    );
-    let again = shell(&format!("faultline run mine.toml {options} --no-experiments"), &here);
-    assert_eq!(again.status.code(), Some(1));
-}
-
-#[test]
-#[ignore = "slow; `cargo xtask test system` runs it"]
 fn durability_keeps_a_reader_whose_crash_is_tolerated_by_name() {
     let here = directory_with(
         "# Nothing is lost.

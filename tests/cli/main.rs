@@ -18,6 +18,7 @@ mod released;
 mod replay;
 mod retention;
 mod scenarios;
+mod seeds;
 mod simulations;
 mod storage;
 mod usage;

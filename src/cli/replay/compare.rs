@@ -31,7 +31,7 @@ pub struct Problem {
 impl Problem {
     fn new(saved: &SavedRun, text: String, exit: Exit) -> Problem {
         let stored = saved.digest.as_ref().map(|_| StoredResult::of(saved));
-        Problem { run: saved.name(), text, stored, file: saved.file.clone(), exit }
+        Problem { run: saved.name(), text, stored, file: saved.source().to_owned(), exit }
     }
 
     pub fn refused(saved: &SavedRun) -> Problem {

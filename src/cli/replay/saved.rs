@@ -58,6 +58,8 @@ pub(crate) struct SavedRun {
     /// The values of `--set`, which all runs of a report share.
     #[serde(default)]
     pub set: Vec<String>,
+    /// The scenario that has only this run, if it is a copy of the variant on slow links.
+    pub saved_as: Option<String>,
     pub variant: IndexMap<String, String>,
     pub seed: u64,
     /// `None` for a run that no report has.
@@ -220,15 +222,15 @@ impl Selection {
     fn add(&mut self, runs: Vec<SavedRun>) -> anyhow::Result<()> {
         let mut inputs = IndexMap::new();
         for run in runs {
-            let Some(saved) = self.scenarios.iter().find(|saved| saved.file == run.file) else {
+            let Some(saved) = self.scenarios.iter().find(|saved| saved.file == run.source()) else {
                 bail!("the report lacks the scenario `{}`; run that file again", run.file);
             };
 
-            let input = inputs.entry(run.file.clone()).or_insert_with(|| input_of(saved)).clone();
+            let input = inputs.entry(saved.file.clone()).or_insert_with(|| input_of(saved)).clone();
             match input.and_then(|input| Ok((variant_of(&run, &input.scenario)?, input))) {
                 Ok((variant, input)) => self.runs.push(SelectedRun { saved: run, input, variant }),
                 Err(refusal) => {
-                    self.refusals.entry(run.file.clone()).or_insert(refusal);
+                    self.refusals.entry(saved.file.clone()).or_insert(refusal);
                     self.refused.push(run);
                 }
             }
@@ -257,6 +259,11 @@ pub fn other_version(of_report: &Version) -> Option<String> {
 }
 
 impl SavedRun {
+    /// The `file` of the saved scenario that gives this run.
+    pub fn source(&self) -> &str {
+        self.saved_as.as_ref().unwrap_or(&self.file)
+    }
+
     pub fn name(&self) -> String {
         format!("{} {} seed {}", self.file, self.variant_text(), self.seed)
     }
@@ -281,6 +288,7 @@ fn input_of(saved: &SavedScenario) -> Result<Arc<Input>, String> {
 fn variant_of(run: &SavedRun, scenario: &Scenario) -> Result<usize, String> {
     let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(&run.variant);
     let index = scenario.variants.iter().position(|variant| is_same(&variant.point));
+    let index = if run.saved_as.is_some() { Some(0) } else { index };
     let index = index.ok_or_else(|| format!("it has no variant {}", run.variant_text()))?;
 
     let variant = &scenario.variants[index];

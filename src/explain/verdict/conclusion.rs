@@ -288,6 +288,16 @@ impl Facts<'_> {
             && variant.expect.iter().all(|claim| claim.metric != Rule::BrokenPromise.name())
     }
 
+    pub fn faults_cut_short(&self) -> impl Iterator<Item = CutFault> {
+        let faults = self.account.variant.faults.iter().zip(&self.faults).zip(1..);
+        faults.filter_map(|((fault, report), number)| {
+            let end_ms = self.scenario.duration?.as_millis() as u64;
+            let (at_ms, for_ms) = (report.at_ms?, fault.duration?.as_millis() as u64);
+            let is_cut = at_ms < end_ms && at_ms + for_ms > end_ms + 1_000;
+            is_cut.then_some(CutFault { number, at_ms, for_ms })
+        })
+    }
+
     /// Whether a producer that hangs has kept the run from its final read.
     pub fn has_ended_in_hang(&self) -> bool {
         self.account.outcome.end != End::Complete && self.metrics.shown(Metric::Hung) > 0
@@ -349,21 +359,19 @@ fn warning(facts: &Facts<'_>, late_faults: Option<LateFaults>) -> Option<Text> {
     Some(Text::new(|language| Vec::from_iter(parts.iter().map(|it| it.get(language))).join("; ")))
 }
 
-/// Names the first fault that `duration` has ended over a second before its `for` was over.
+/// Names the first fault that `duration` has cut short.
 fn fault_cut_short(facts: &Facts<'_>) -> Option<Text> {
-    let variant = facts.account.variant;
-    let end_ms = facts.scenario.duration?.as_millis() as u64;
+    let CutFault { number, at_ms, for_ms } = facts.faults_cut_short().next()?;
+    let lasted_ms = facts.scenario.duration?.as_millis() as u64 - at_ms;
+    let fields = json!({ "number": number, "lasted_ms": lasted_ms, "for_ms": for_ms });
+    Some(Text::say("fault-cut-short", fields))
+}
 
-    for ((fault, report), number) in variant.faults.iter().zip(&facts.faults).zip(1..) {
-        let (Some(length), Some(at_ms)) = (fault.duration, report.at_ms) else { continue };
-        let length_ms = length.as_millis() as u64;
-        if at_ms + length_ms > end_ms + 1_000 && at_ms < end_ms {
-            let fields =
-                json!({ "number": number, "lasted_ms": end_ms - at_ms, "for_ms": length_ms });
-            return Some(Text::say("fault-cut-short", fields));
-        }
-    }
-    None
+/// A fault that `duration` has ended over a second before its `for` was over.
+pub(crate) struct CutFault {
+    number: usize,
+    pub at_ms: u64,
+    pub for_ms: u64,
 }
 
 /// The faults that began when no client had anything left to do. They can destroy records, but

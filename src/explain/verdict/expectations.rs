@@ -106,6 +106,8 @@ pub enum Obstacle {
     FaultsTooLate,
     /// The run ended in the middle of this time, so it has only a lower bound.
     NeverEnded,
+    /// `duration` healed a fault during this wait. The whole fault needs so many milliseconds.
+    CutShort(u64),
     /// The run ended before this group was done, so it may still skip or repeat records.
     GroupNotDone(Name),
     /// The history has no polls of share consumers.
@@ -133,6 +135,10 @@ impl Obstacle {
             Obstacle::NeverEnded => "never-ended",
             Obstacle::GroupNotDone(group) => {
                 let fields = json!({ "kind": "group-not-done", "group": group });
+                return language.say("check-obstacle", fields);
+            }
+            Obstacle::CutShort(needed_ms) => {
+                let fields = json!({ "kind": "cut-short", "seconds": needed_ms.div_ceil(1_000) });
                 return language.say("check-obstacle", fields);
             }
             Obstacle::ShareGroupUnseen => "share-group-unseen",
@@ -242,6 +248,10 @@ impl ExpectationReport {
             && has_not_ended(facts, view, metric)
         {
             Check::Unchecked(Obstacle::NeverEnded)
+        } else if !compare.holds(u64::MAX, value)
+            && let Some(needed_ms) = duration_for_whole_wait(facts, view, metric)
+        {
+            Check::Unchecked(Obstacle::CutShort(needed_ms))
         } else if let Some(records) = unread_waits(metrics, view, metric)
             && !compare.holds(u64::MAX, value)
         {
@@ -306,6 +316,11 @@ impl ExpectationReport {
     /// Whether the run contradicts it. One that could not be checked has not failed.
     pub fn has_failed(&self) -> bool {
         self.check == Check::Failed
+    }
+
+    /// Whether it holds only in a run with harm, as `lost = "> 0"` does.
+    pub fn demands_harm(&self) -> bool {
+        self.is_positive && self.metric.is_none_or(Metric::is_cost)
     }
 
     pub fn is_checked(&self) -> bool {
@@ -507,6 +522,18 @@ fn has_not_ended(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> bool 
     facts.checks.violations.iter().any(|violation| of_progress.contains(&violation.name))
 }
 
+/// The `duration` that lets every fault last, if it has healed one while this metric's wait grew.
+fn duration_for_whole_wait(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> Option<u64> {
+    let needed_ms = facts.faults_cut_short().map(|cut| cut.at_ms + cut.for_ms).max()?;
+
+    // A send waits for as long as its partition takes no write.
+    let wait = match metric? {
+        Metric::TotalWriteOutage | Metric::Latency => Metric::WriteOutage,
+        other => other,
+    };
+    facts.account.waits_at(facts.scenario.duration?, view, wait).then_some(needed_ms)
+}
+
 /// See [`ExpectationReport::harm`].
 fn harm_counted_by(metric: &str, cluster: Option<Side>, metrics: &Metrics) -> Option<Harm> {
     let harm = match metric.parse::<Metric>() {
@@ -562,6 +589,11 @@ pub(crate) fn advice_on_unchecked(
     expectations: &[ExpectationReport],
 ) -> Option<Text> {
     let unchecked = expectations.iter().find(|expectation| !expectation.is_checked())?;
+
+    // Its reason already names the remedy.
+    if matches!(unchecked.check, Check::Unchecked(Obstacle::CutShort(_))) {
+        return None;
+    }
 
     let own = facts.account.variant.label();
     let mut labels = facts.scenario.variants.iter().map(|variant| variant.label());

@@ -30,6 +30,8 @@ pub struct CheckedRun {
     pub overrides: Vec<String>,
     /// What `replay` needs of the scenario. The command that saves this run provides it.
     pub saved: Option<Arc<SavedScenario>>,
+    /// The file that gives this run, if it is a copy of the variant on slow links.
+    pub saved_as: Option<String>,
     /// The folder of a shipped scenario, whose `file` is only its name.
     pub shipped_in: Option<&'static str>,
     /// The claim of the scenario.
@@ -69,7 +71,7 @@ pub struct CheckedRun {
     pub whole_timeline: WhatHappened,
     /// It is a plain simulation with faults, and these have harmed no record.
     pub has_survived_faults: bool,
-    /// The harm on further seeds, if an experiment has tried them.
+    /// The result of further seeds, if any were due.
     pub further_seeds: Option<FurtherSeeds>,
     /// The same on slow links.
     pub slow_links: Option<seeds::SlowLinks>,
@@ -207,6 +209,7 @@ fn check(
         has_commands: variant.has_commands(),
         overrides: Vec::new(),
         saved: None,
+        saved_as: None,
         shipped_in: None,
         title: scenario.title.clone(),
         assumed: assumed(scenario),

@@ -1,13 +1,15 @@
-//! What further seeds have shown, after a run whose faults harmed no record.
+//! What further seeds have shown, after a run that has passed.
 
 use faultline_account::{Harm, Servers, Total};
 use faultline_checker::Class;
 use faultline_statement::Mode;
+use faultline_world::sim::Latency;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
-use crate::{CheckedRun, Conclusion, ExpectationReport, Verdict};
+use crate::{CheckedRun, Conclusion, ExpectationReport, Text, Verdict};
 
 /// The result of one variant on consecutive seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -18,7 +20,7 @@ pub struct FurtherSeeds {
     pub harms: Vec<HarmOnSeeds>,
     /// The seeds whose run has panicked, or did not end in time.
     pub unfinished: Vec<u64>,
-    /// The seeds that fail an expectation.
+    /// The seeds that fail the file, which include those.
     pub failed: Vec<u64>,
     /// The limit to which some seed has come closest, or that it has exceeded most.
     pub closest: Option<ClosestSeed>,
@@ -29,6 +31,9 @@ pub struct FurtherSeeds {
 pub struct SlowLinks {
     /// The value of the key `latency`, such as `20ms..60ms`.
     pub latency: String,
+    /// That of the file.
+    #[serde(skip)]
+    pub own_latency: Latency,
     /// The arguments of `--set` that give these runs.
     pub set: Vec<String>,
     /// The runs were made on a copy with fewer records.
@@ -36,6 +41,8 @@ pub struct SlowLinks {
     pub seeds: u64,
     /// The worst comes first.
     pub harms: Vec<HarmOnSeeds>,
+    /// The seeds that fail the file.
+    pub failed: Vec<u64>,
 }
 
 /// The highest value that any seed has for a limit.
@@ -58,11 +65,19 @@ pub struct HarmOnSeeds {
 }
 
 impl FurtherSeeds {
-    /// Counts one seed.
+    /// Counts one seed. A run without its faults, or with a limit that was not checked, is no sign
+    /// of safety. So it counts only if it fails for another reason.
     pub fn add(&mut self, run: &CheckedRun) {
-        if matches!(run.conclusion.verdict, Verdict::Unfinished | Verdict::Panicked) {
+        if has_failed(&run.conclusion) {
+            self.failed.push(run.seed);
+        } else if run.conclusion.verdict != Verdict::AsExpected {
+            return;
+        }
+        if run.conclusion.verdict >= Verdict::Unfinished {
             self.unfinished.push(run.seed);
         }
+        self.seeds += 1;
+        self.add_expectations(run);
 
         let mut harms = run.harms.clone();
         harms.retain(|it| !it.kind.is_time());
@@ -72,13 +87,6 @@ impl FurtherSeeds {
         if harms.is_empty() && in_doubt.amount > 0 {
             harms.push(in_doubt);
         }
-
-        // A run without its faults, or without its end, is no sign of safety.
-        if harms.is_empty() && !run.conclusion.is_as_written {
-            return;
-        }
-        self.seeds += 1;
-        self.add_expectations(run);
 
         for total in harms {
             if let Some(known) = self.harms.iter_mut().find(|it| it.harm == total.kind) {
@@ -100,9 +108,6 @@ impl FurtherSeeds {
 
     fn add_expectations(&mut self, run: &CheckedRun) {
         let expectations = &run.conclusion.expectations;
-        if expectations.iter().any(ExpectationReport::has_failed) {
-            self.failed.push(run.seed);
-        }
 
         // A failed expectation comes before the share of its limit that a value has reached.
         let closeness = |it: &ExpectationReport| {
@@ -116,6 +121,53 @@ impl FurtherSeeds {
                 self.closest = Some(ClosestSeed { seed: run.seed, expectation });
             }
         }
+    }
+}
+
+fn has_failed(conclusion: &Conclusion) -> bool {
+    match conclusion.verdict {
+        Verdict::AsExpected => false,
+        Verdict::Unexpected if conclusion.is_as_written => !conclusion.is_only_unchecked,
+        Verdict::Unexpected => {
+            let mut expectations = conclusion.expectations.iter();
+            expectations.any(|it| it.has_failed() && !it.is_positive)
+                || conclusion.unexpected_defect().is_some()
+        }
+        Verdict::Unfinished | Verdict::Panicked => true,
+    }
+}
+
+impl CheckedRun {
+    /// Notes the further seeds of its variant. If it is one that has failed, it says how many have.
+    pub fn add_seeds(&mut self, own_links: FurtherSeeds, slow_links: Option<SlowLinks>) {
+        let mut fields = json!({ "failed": own_links.failed.len(), "tried": own_links.seeds });
+        if let Some((slow, file)) = slow_links.as_ref().zip(self.saved_as.as_ref()) {
+            fields["slow_failed"] = json!(slow.failed.len());
+            fields["slow_tried"] = json!(slow.seeds);
+            fields["latency"] = json!(slow.latency);
+            fields["is_on_copy"] = json!(slow.is_on_copy);
+            fields["file"] = json!(file);
+            self.conclusion.problems.push(Text::say("problem-slow-links", fields));
+        } else if self.conclusion.verdict != Verdict::AsExpected {
+            self.conclusion.problems.push(Text::say("problem-seeds", fields));
+        }
+
+        self.further_seeds = Some(own_links);
+        self.slow_links = slow_links;
+    }
+
+    /// The seeds that fail on the links of this failed run. Its own is among them.
+    pub fn failed_seeds(&self) -> Vec<u64> {
+        match (&self.saved_as, &self.slow_links, &self.further_seeds) {
+            (Some(_), Some(slow), _) => slow.failed.clone(),
+            (_, _, Some(further)) => further.failed.clone(),
+            (_, _, None) => vec![self.seed],
+        }
+    }
+
+    /// The latency of the user's file, if this run had slow links instead.
+    pub fn own_latency(&self) -> Option<Latency> {
+        self.saved_as.as_ref().and(self.slow_links.as_ref()).map(|slow| slow.own_latency)
     }
 }
 

@@ -26,6 +26,9 @@ pub const UNLISTED: Neighbours = Neighbours::beside("incident.svg");
 /// The neighbours of a report that [`write_combined`] lists.
 pub const LISTED: Neighbours = Neighbours { home: Some("../index.html"), picture: "../index.svg" };
 
+/// The scenario of a run that has failed on slow links. Those of further variants get a number.
+pub const SLOW_LINKS: &str = "slow-links.toml";
+
 /// The charts that a report can have.
 const CHARTS: [&str; 2] = ["incident.svg", "variants.svg"];
 /// The files of the sequence diagram, if the report has one.
@@ -116,7 +119,7 @@ pub fn check(folder: &OutputFolder, keep: Keep) -> io::Result<()> {
 
 /// The files that some reports have, and others lack.
 fn optional_files() -> impl Iterator<Item = &'static str> {
-    CHARTS.into_iter().chain(DIAGRAMS).chain([EDITED_FILE, SMALL_COPY])
+    CHARTS.into_iter().chain(DIAGRAMS).chain([EDITED_FILE, SMALL_COPY, SLOW_LINKS])
 }
 
 /// Writes the files of one scenario, and notes their names in `runs`. `kept` has the runs that are
@@ -206,6 +209,10 @@ fn save_scenarios(folder: &OutputFolder, run: &CheckedRun, suffix: &str) -> io::
     let name = |plain: &str| plain.replace(".toml", &format!("{suffix}.toml"));
     if let Some(fix) = run.fix.as_ref().filter(|fix| fix.set.is_none()) {
         folder.write(name(EDITED_FILE), &fix.scenario)?;
+    }
+    if let Some((path, saved)) = run.saved_as.as_ref().zip(run.saved.as_ref()) {
+        let name = std::path::Path::new(path).file_name().expect("it is a file of this folder");
+        folder.write(name, &saved.text)?;
     }
     if let Some(copy) = run.experiment.as_ref().and_then(|it| it.small_copy.as_ref()) {
         folder.write(name(SMALL_COPY), &copy.scenario)?;

@@ -163,7 +163,7 @@ pub fn html(
         command => command_of(leading),
         can_replay => first.saved.is_some() && first.recording.on.is_none(),
         pictures => Value::from(Serde(pictures)),
-        source => first.saved.as_ref().map(|saved| saved.text.as_str()),
+        source => leading.saved.as_ref().map(|saved| saved.text.as_str()),
         lines => Value::from(Serde(table(runs, TOPICS_MAX))),
         legend => Value::from(Serde(in_all_languages(|language| legend(first, language)))),
         outcomes => Value::from(Serde(outcomes)),

@@ -62,7 +62,8 @@ pub struct Report<'a> {
     /// The frequency of each outcome, for the variants that ran under several seeds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outcomes: Vec<Outcome<'a>>,
-    /// The scenarios from which `replay` repeats the runs. Each run names its own by `file`.
+    /// The scenarios from which `replay` repeats the runs. Each run names its own by `saved_as`,
+    /// or else by `file`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     scenarios: Vec<&'a SavedScenario>,
 }
@@ -175,6 +176,8 @@ pub struct RunJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     slow_links: Option<&'a faultline_verdict::SlowLinks>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    saved_as: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<&'a str>,
@@ -250,6 +253,7 @@ impl<'a> RunJson<'a> {
             modes: &run.modes,
             further_seeds: run.further_seeds.as_ref(),
             slow_links: run.slow_links.as_ref(),
+            saved_as: run.saved_as.as_deref(),
             warning: conclusion.warning.as_deref(),
             note: conclusion.note.as_deref(),
             produce_latency_ms: metrics.produce_latency_ms,

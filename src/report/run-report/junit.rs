@@ -9,6 +9,7 @@ use super::columns::Column;
 use super::headline::run_name;
 use crate::columns::{cells, topic_cells};
 use crate::headline::headline;
+use crate::seeds::further_seeds;
 use crate::{Answer, CheckedRun, ExpectationReport, Expectations, Language, Look, Verdict};
 
 /// The XML of all runs. Unexpected runs are failures, runs that panicked or did not finish are
@@ -95,8 +96,10 @@ fn run_case(run: &CheckedRun) -> TestCase {
     let mut case = TestCase::new(run_name(&run.label, run.seed), status);
     case.set_time(Duration::from_millis(run.recording.wall_ms));
     let notes: String = run.notes.iter().map(|note| format!("\nnote: {note}")).collect();
+    let seeds = further_seeds(std::slice::from_ref(run), Language::English);
+    let seeds = String::from_iter(seeds.map(|text| format!("\nseeds: {text}")));
     case.set_system_out(format!(
-        "{}\n{}{notes}",
+        "{}\n{}{seeds}{notes}",
         headline(run),
         metrics(cells(run, Language::English), run.conclusion.result_of_expectations())
     ));

@@ -34,12 +34,13 @@ pub(crate) fn command_of(run: &CheckedRun) -> Option<String> {
 /// The arguments with which a command reads the scenario of a run.
 pub(crate) fn scenario_arguments(run: &CheckedRun) -> String {
     let consent = consent_option(run.has_commands);
-    format!("{}{consent}{}", shell_word(&run.file), set_options(&run.overrides))
+    let file = run.saved_as.as_ref().unwrap_or(&run.file);
+    format!("{}{consent}{}", shell_word(file), set_options(&run.overrides))
 }
 
 /// The arguments that choose the scenario and the variant of a run.
 pub(crate) fn run_arguments(run: &CheckedRun) -> String {
-    if run.variant.is_empty() {
+    if run.variant.is_empty() || run.saved_as.is_some() {
         return scenario_arguments(run);
     }
     format!("{} --variant {}", scenario_arguments(run), shell_word(&run.label))

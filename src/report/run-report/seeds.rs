@@ -1,58 +1,50 @@
-//! Says how far a scenario can be trusted whose faults have harmed no record.
-
-use std::cmp::Reverse;
+//! Says how far a scenario can be trusted that has passed.
 
 use faultline_verdict::{ClosestSeed, HarmOnSeeds};
 use serde_json::{Value, json};
 
-use crate::answer::{found, limit_of};
+use crate::answer::found;
+use crate::headline::variant_name;
 use crate::phrases::{run_arguments, set_options};
-use crate::{CheckedRun, Language};
+use crate::{CheckedRun, Language, Verdict};
 
 /// The most kinds of harm on further seeds that an answer names. The JSON has all.
 const HARMS_MAX: usize = 2;
 
 /// The paragraph about further seeds. `all` are the runs of one scenario.
 pub(crate) fn further_seeds(all: &[CheckedRun], language: Language) -> Option<String> {
+    // A seed that fails says so among its problems.
+    if all.iter().any(|run| run.conclusion.verdict != Verdict::AsExpected) {
+        return None;
+    }
+
     let mut sentences = Vec::from_iter(passes(all, language));
     sentences.extend(harms(all, language));
-    sentences.extend(all.iter().filter_map(|run| unfinished(run, language)));
     sentences.extend(slow_links(all, language));
     if sentences.is_empty() { None } else { Some(language.paragraph(sentences)) }
 }
 
-/// Says how many seeds pass, and which limit is the closest. It takes the variant with most
-/// failures.
+/// Says how many seeds pass, and which limit is the closest. It takes the variant with the fewest.
 fn passes(all: &[CheckedRun], language: Language) -> Option<String> {
     let tried = all.iter().filter_map(|run| Some((run, run.further_seeds.as_ref()?)));
     let asked = tried.filter(|(run, _)| !run.conclusion.expectations.is_empty());
-    let (run, further) = asked.min_by_key(|(_, it)| (Reverse(it.failed.len()), it.seeds))?;
+    let (run, further) = asked.clone().min_by_key(|(_, it)| it.seeds)?;
 
-    let passed = further.seeds - further.failed.len() as u64;
-    let mut sentences =
-        vec![language.say("passing-seeds", json!({ "passed": passed, "tried": further.seeds }))];
+    let variant = (asked.count() < all.len()).then(|| variant_name(run, all));
+    let fields = json!({ "variant": variant, "tried": further.seeds });
+    let mut sentences = vec![language.say("passing-seeds", fields)];
     if let Some(ClosestSeed { seed, expectation }) = &further.closest
-        && (expectation.has_failed() || all.len() == 1)
+        && all.len() == 1
+        && further.seeds > 1
         && further.harms.iter().all(|harm| harm.seed != *seed)
     {
         let fields = json!({
-            "has_failed": expectation.has_failed(),
             "name": format!("{}{}", expectation.name, expectation.place(language)),
             "value": found(expectation, language),
-            "limit": limit_of(expectation, language),
-            "command": command_with_seed(run, *seed),
         });
         sentences.push(language.say("closest-seed", fields));
     }
     Some(language.paragraph(sentences))
-}
-
-fn unfinished(run: &CheckedRun, language: Language) -> Option<String> {
-    let seeds = &run.further_seeds.as_ref()?.unfinished;
-    let first = *seeds.first()?;
-
-    let fields = json!({ "seeds": seeds.len(), "command": command_with_seed(run, first) });
-    Some(language.say("unfinished-seeds", fields))
 }
 
 /// One sentence for each of the worst harms that further seeds have, or one that says that they
@@ -105,7 +97,7 @@ fn slow_links(all: &[CheckedRun], language: Language) -> Option<String> {
     let harmed = tried.iter().filter_map(|&(run, slow)| Some((run, slow, slow.harms.first()?)));
 
     let Some((run, slow, harm)) = harmed.min_by_key(|(.., harm)| harm.rank()) else {
-        if tried.len() < all.len() {
+        if tried.len() < all.iter().filter(|run| run.further_seeds.is_some()).count() {
             return None;
         }
         let (_, slow) = tried.iter().min_by_key(|(_, slow)| slow.seeds)?;

@@ -25,6 +25,8 @@ struct StoredReport<'a> {
 #[derive(Serialize)]
 struct StoredRun<'a> {
     file: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    saved_as: Option<&'a str>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     set: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,6 +59,7 @@ pub(crate) fn element(all: &[CheckedRun], shown: &[&CheckedRun]) -> String {
         let is_shown = shown.iter().any(|other| std::ptr::eq(*other, run));
         runs.push(StoredRun {
             file: &run.file,
+            saved_as: run.saved_as.as_deref(),
             set: &run.overrides,
             on: run.recording.on.as_deref(),
             variant: &run.variant,
@@ -70,7 +73,9 @@ pub(crate) fn element(all: &[CheckedRun], shown: &[&CheckedRun]) -> String {
         });
     }
 
-    let scenarios = Vec::from_iter(all.iter().find_map(|run| run.saved.as_deref()));
+    let saved = all.iter().filter_map(|run| run.saved.as_deref());
+    let by_file = IndexMap::<_, _>::from_iter(saved.map(|saved| (&saved.file, saved)));
+    let scenarios = by_file.into_values().collect();
     let version = env!("CARGO_PKG_VERSION");
     embedded(ELEMENT_ID, &StoredReport { schema: SCHEMA, version, runs, scenarios })
 }

@@ -26,7 +26,7 @@ pub(crate) fn of(run: &CheckedRun) -> Option<Goal> {
     }
 
     // Nobody needs a fix for a file that demands some harm, and has got another amount of it.
-    if asked.is_positive && asked.metric.is_none_or(Metric::is_cost) {
+    if asked.demands_harm() {
         return None;
     }
     Some(Goal { harm: broken_bound(asked).map_or(harm, Harm::Beyond), must_pass })
@@ -197,8 +197,7 @@ pub(crate) fn broken_limits(goal: Goal, run: &CheckedRun) -> Vec<BrokenLimit> {
 /// that harm is gone, so it does not count.
 pub(crate) fn breaks_file(before: &CheckedRun, after: &CheckedRun) -> bool {
     let mut expectations = before.conclusion.expectations.iter();
-    let demonstrates =
-        expectations.any(|it| it.is_positive && it.metric.is_none_or(Metric::is_cost));
+    let demonstrates = expectations.any(ExpectationReport::demands_harm);
     let passes = |run: &CheckedRun| run.conclusion.verdict == Verdict::AsExpected;
     !demonstrates && passes(before) && !passes(after)
 }

@@ -21,7 +21,7 @@ use faultline_scenario::{Action, DiskAction, Fault, Role, Scenario, Variant};
 use faultline_trace::outcome::FiredFault;
 use faultline_verdict::{CheckedRun, Factor, Goal, Limit, Verdict};
 use faultline_world::Time;
-use faultline_world::sim::DiskFault;
+use faultline_world::sim::{DiskFault, Latency};
 
 use crate::programs::Conduct;
 use crate::survey::SEEDS_MIN;
@@ -99,6 +99,24 @@ impl Workers {
 
     fn jobs_of_one_lab(&self) -> usize {
         (self.jobs / self.open_labs.load(Ordering::Relaxed)).max(1)
+    }
+
+    /// Runs the only variant of a scenario on the first seeds, one for each thread. Returns the
+    /// runs in the order of their seeds, or none after a stop.
+    pub(crate) fn run_seeds(
+        &self,
+        scenario: &Scenario,
+        seeds: impl IntoIterator<Item = u64>,
+    ) -> Vec<CheckedRun> {
+        let seeds = Vec::from_iter(seeds.into_iter().take(self.jobs));
+        let batch = seeds.iter().map(|seed| ((Difference::WithModes, *seed), scenario.clone()));
+        let mut trials = self.run(batch.collect());
+        if trials.len() < seeds.len() {
+            return Vec::new();
+        }
+
+        trials.sort_by_key(|((_, seed), _)| seeds.iter().position(|other| other == seed));
+        trials.into_iter().map(|(_, trial)| trial.report).collect()
     }
 
     /// Runs each trial on a thread of its own. After a stop, it returns those that have finished.
@@ -190,6 +208,8 @@ pub(crate) enum Difference {
     Edited(String, Goal),
     /// It has this difference, and neither faults nor members that end.
     Calm(Box<Difference>),
+    /// It has this difference, and the links of the user's file in place of slow ones.
+    OwnLinks(Box<Difference>),
     /// It has this difference, and its faults come later and last longer.
     Stretched(Box<Difference>),
     /// It has this difference, and the record that cannot be processed has moved by this step.
@@ -226,6 +246,15 @@ pub struct Plan {
 impl Plan {
     pub(crate) fn variant_mut(&mut self) -> &mut Variant {
         &mut self.scenario.variants[0]
+    }
+
+    /// The same plan with the `latency` of the user's file, if it is one on slow links.
+    pub(crate) fn on_own_links(mut self, latency: Option<Latency>) -> Plan {
+        if let Some(latency) = latency {
+            self.variant_mut().cluster.link.latency = latency;
+            self.difference = Difference::OwnLinks(Box::new(self.difference));
+        }
+        self
     }
 
     /// The same plan without its faults, and without the ends of its members.

@@ -9,6 +9,7 @@
 //! `moves` adds those of an operator, and `guarantees` tells a fix from a trade. `parts` and
 //! `owners` say who has to apply what. A large scenario gets all of this on its small `copy`, and
 //! `list` joins the fixes of all failures that a search has found.
+//! `seeds` looks for a failure where a run has passed, and `recheck` does so for a fix.
 //! Users' programs are too slow for a survey, so `programs` has a few trials of its own.
 //!
 //! For example, a run with acks=1 fails `lost = 0`, and [`investigate`] gets its report:
@@ -34,6 +35,7 @@ mod moves;
 mod owners;
 mod parts;
 mod programs;
+mod recheck;
 mod roll;
 mod schedule;
 mod seeds;
@@ -50,7 +52,8 @@ use lab::{Lab, Spent};
 pub use list::{Repairs, repair_table};
 use parts::Parts;
 pub use programs::{confirm, has_failed_program, investigate_programs};
-pub use seeds::{try_further_seeds, try_slow_links};
+pub use recheck::investigate_all_seeds;
+pub use seeds::{FailingSeed, Seeds, SlowFile, try_seeds};
 use survey::Survey;
 
 /// Whether a run has harm that [`investigate`] would look into.

@@ -1,93 +1,238 @@
-//! A run whose faults harmed no record may only have been lucky. This repeats it on the next seeds.
+//! A run that passes may only have been lucky, so its verdict also covers the next seeds.
+//!
+//! [`try_seeds`] decides which variants of a file get further seeds, and how many. That depends
+//! only on the file and its own runs, so it is the same alone, in a folder and on any machine.
 
+use faultline_fuzz::conditions::{limits_harm, with_slow_links};
+use faultline_fuzz::single;
 use faultline_scenario::hardware::format_latency;
-use faultline_scenario::{Reduction, Scenario, with_overrides};
-use faultline_verdict::{CheckedRun, FurtherSeeds, Harm, SlowLinks};
+use faultline_scenario::{Reduction, Scenario, parse, render, with_overrides};
+use faultline_verdict::{CheckedRun, ExpectationReport, FurtherSeeds, Harm, SlowLinks, Verdict};
+use toml_edit::DocumentMut;
 
-use crate::lab::{Budget, Difference, Lab, Resources};
+use crate::lab::{Workers, cost};
 use crate::with_only;
 
+/// The events of all further runs of one file. They take about three processor seconds.
+const EVENTS: u64 = 750_000;
+
 /// Harm that one seed in a hundred has shows among this many in seven of eight cases.
-const SEEDS_MAX: usize = 200;
+const SEEDS_MAX: u64 = 200;
 
 /// Slow links make a race common, so a few seeds show it.
-const SLOW_SEEDS_MAX: usize = 20;
+const SLOW_SEEDS_MAX: u64 = 20;
 
-impl Budget {
-    /// The budget for the further seeds of each of a scenario's `variants`. Most runs have nothing
-    /// to find there, so together they get only a sixth of the events of [`Budget::RUN`].
-    pub fn for_seeds(variants: usize) -> Budget {
-        Budget { runs: SEEDS_MAX as u64, ..Budget::RUN.part(1, 6 * variants as u64) }
+/// If the budget pays for fewer seeds on slow links, they run with a thinner load.
+const SLOW_SEEDS_MIN: u64 = 4;
+
+/// Experiments need a failure that recurs. One that is rarer than one seed in so many leaves the
+/// answer to a failure on slow links.
+const RARE: u64 = 8;
+
+/// What the further seeds of one variant have shown.
+pub struct Seeds {
+    pub variant: usize,
+    pub own_links: FurtherSeeds,
+    pub slow_links: Option<SlowLinks>,
+    pub failure: Option<FailingSeed>,
+}
+
+/// The run that an answer should be about, in place of the one that passed.
+pub struct FailingSeed {
+    /// It has no explanations.
+    pub run: CheckedRun,
+    /// `None` if it ran on the links of the file.
+    pub on_slow_links: Option<SlowFile>,
+}
+
+/// One variant on slow links, with only its limits on harm to records.
+pub struct SlowFile {
+    pub scenario: Scenario,
+    pub text: String,
+}
+
+/// Plays the further seeds of a file with this `text`. `runs` are those of its own seed, each with
+/// the index of its variant.
+pub fn try_seeds(
+    scenario: &Scenario,
+    text: &str,
+    runs: &[(usize, &CheckedRun)],
+    workers: &Workers,
+) -> Vec<Seeds> {
+    // A run of a user's program takes seconds.
+    if scenario.has_commands() {
+        return Vec::new();
+    }
+
+    let mut chosen = Vec::from_iter(runs.iter().filter(|(_, run)| may_have_been_lucky(run)));
+    let is_harmless = |run: &CheckedRun| {
+        run.conclusion.expectations.is_empty()
+            && run.has_survived_faults
+            && !run.has_harm_in_question()
+    };
+    if runs.iter().all(|(_, run)| is_harmless(run)) {
+        chosen = runs.iter().collect();
+    }
+
+    let has_own_latency = sets_latency(text);
+    let mut all = Vec::new();
+    for &&(variant, run) in &chosen {
+        let mut player = Player { workers, events: EVENTS / chosen.len() as u64 };
+        let slow = if has_own_latency { None } else { player.slow_links(scenario, variant, run) };
+        let (slow_links, slow_failure) = slow.unzip();
+        let (own_links, own_failure) = player.own_links(scenario, variant, run);
+
+        let is_rare = own_links.failed.len() as u64 * RARE < own_links.seeds;
+        let slow_failure = slow_failure.flatten();
+        let failure =
+            if is_rare { slow_failure.or(own_failure) } else { own_failure.or(slow_failure) };
+        all.push(Seeds { variant, own_links, slow_links, failure });
+    }
+    all
+}
+
+/// Whether a run has kept its limits. One that has to show harm is an example, and claims nothing
+/// about other seeds.
+fn may_have_been_lucky(run: &CheckedRun) -> bool {
+    let expectations = &run.conclusion.expectations;
+    run.conclusion.verdict == Verdict::AsExpected
+        && !expectations.is_empty()
+        && !expectations.iter().any(ExpectationReport::demands_harm)
+}
+
+/// Whether a file says how fast its links are, even if that is the default.
+fn sets_latency(text: &str) -> bool {
+    let document: DocumentMut = text.parse().expect("a scenario was read from it");
+    let has_latency = |name: &str| document.get(name).is_some_and(|it| it.get("latency").is_some());
+    has_latency("cluster") || has_latency("matrix")
+}
+
+/// Plays the seeds of one variant, within its part of the budget.
+struct Player<'a> {
+    workers: &'a Workers,
+    events: u64,
+}
+
+impl Player<'_> {
+    fn own_links(
+        &mut self,
+        scenario: &Scenario,
+        variant: usize,
+        own: &CheckedRun,
+    ) -> (FurtherSeeds, Option<FailingSeed>) {
+        let mut found = FurtherSeeds::default();
+        found.add(own);
+
+        let seeds = (1..SEEDS_MAX).map(|nth| own.seed.wrapping_add(nth)).collect();
+        let runs = self.play(&with_only(scenario, variant), seeds, cost(own), 0);
+        let failure = count(runs, &mut found).map(|run| FailingSeed { run, on_slow_links: None });
+        (found, failure)
+    }
+
+    /// They get at most half of the events. Returns `None` if they could show nothing new.
+    fn slow_links(
+        &mut self,
+        scenario: &Scenario,
+        variant: usize,
+        own: &CheckedRun,
+    ) -> Option<(SlowLinks, Option<FailingSeed>)> {
+        let expected = &scenario.variants[variant].expect;
+        if !expected.is_empty() && !expected.iter().any(limits_harm) {
+            return None;
+        }
+
+        let reserved = self.events / 2;
+        let is_large = cost(own) * SLOW_SEEDS_MIN > reserved;
+        let is_on_copy = is_large && !Reduction::all_of(&scenario.variants[variant]).is_empty();
+        let (mut slow, set) = slowed(scenario, variant, is_on_copy)?;
+
+        // Nobody knows what a run of the copy costs, so the first one is always played.
+        let seeds = (0..SLOW_SEEDS_MAX).map(|nth| own.seed.wrapping_add(nth)).collect();
+        let runs = self.play(&slow, seeds, if is_on_copy { 1 } else { cost(own) }, reserved);
+
+        let mut found = FurtherSeeds::default();
+        let failure = count(runs, &mut found);
+        let FurtherSeeds { seeds, mut harms, failed, .. } = found;
+        if seeds == 0 {
+            return None;
+        }
+        harms.retain(|it| {
+            matches!(it.harm, Harm::Rule(..))
+                || it.harm.metric().is_some_and(|it| it.is_harm_to_records())
+        });
+
+        let latency = format_latency(slow.variants[0].cluster.link.latency);
+        let own_latency = scenario.variants[variant].cluster.link.latency;
+        let failure = failure.map(|run| {
+            slow.seed = run.seed;
+            let text = render(&slow, &["It fails on these slow links.".to_owned()]);
+            FailingSeed { run, on_slow_links: Some(SlowFile { scenario: slow, text }) }
+        });
+        Some((SlowLinks { latency, own_latency, set, is_on_copy, seeds, harms, failed }, failure))
+    }
+
+    /// Runs seeds for as long as the next one would leave the `reserved` events, if it costs as
+    /// much as the last. The first is assumed to cost `usual` events.
+    fn play(
+        &mut self,
+        scenario: &Scenario,
+        seeds: Vec<u64>,
+        mut usual: u64,
+        reserved: u64,
+    ) -> Vec<CheckedRun> {
+        let mut runs = Vec::new();
+        while runs.len() < seeds.len() {
+            let affordable = self.events.saturating_sub(reserved) / usual.max(1);
+            let next = seeds[runs.len()..].iter().copied().take(affordable as usize);
+            let batch = self.workers.run_seeds(scenario, next);
+            if batch.is_empty() {
+                break;
+            }
+
+            // They are paid for in turn, so the number of cores changes no result.
+            for run in batch {
+                if self.events < reserved + usual {
+                    return runs;
+                }
+                usual = cost(&run);
+                self.events = self.events.saturating_sub(usual);
+                runs.push(run);
+            }
+        }
+        runs
     }
 }
 
-/// Runs the variant of `report` on as many seeds as the budget allows. Returns `None` if no further
-/// seed has shown anything.
-pub fn try_further_seeds(
-    scenario: &Scenario,
-    variant: usize,
-    report: &CheckedRun,
-    resources: impl Into<Resources>,
-) -> Option<FurtherSeeds> {
-    let scenario = with_only(scenario, variant);
-    let mut lab = Lab::open(&scenario, report.seed, None, resources);
+/// Adds runs to what was `found`, and returns the first of those with the worst verdict that fail.
+fn count(mut runs: Vec<CheckedRun>, found: &mut FurtherSeeds) -> Option<CheckedRun> {
+    for run in &runs {
+        found.add(run);
+    }
 
-    let mut found = FurtherSeeds::default();
-    found.add(report);
-    add_seeds(&mut lab, 1..SEEDS_MAX, &mut found);
-    if found.seeds > 1 || !found.unfinished.is_empty() { Some(found) } else { None }
+    runs.retain(|run| found.failed.contains(&run.seed));
+    runs.into_iter().rev().max_by_key(|run| run.conclusion.verdict)
 }
 
-/// Runs the variant of `report` on slow links, where only harm to records counts. `text` is the
-/// file of the `scenario`. Returns `None` if no seed has shown anything.
-pub fn try_slow_links(
-    (scenario, text): (&Scenario, &str),
-    variant: usize,
-    report: &CheckedRun,
-    resources: Resources,
-) -> Option<SlowLinks> {
-    let own = &scenario.variants[variant];
-    let is_on_copy = !resources.budget.is_enough_for(report);
-    let thin = if is_on_copy { Some(Reduction::all_of(own).into_iter().next()?) } else { None };
-    let thinned = |it: Scenario| thin.as_ref().map_or(it.clone(), |thin| thin.apply(&it));
+/// One variant on slow links, as its saved file would give it, and the arguments of `--set` for
+/// these links. Returns `None` if its own links are as slow.
+fn slowed(scenario: &Scenario, variant: usize, is_thin: bool) -> Option<(Scenario, Vec<String>)> {
+    let own = single(scenario, variant)?;
+    let mut slow = with_slow_links(&own, is_thin);
+    slow.variants[0].is_calm = false;
 
-    let latency = thinned(with_only(scenario, variant)).variants[0].slow_latency();
-    if latency == own.cluster.link.latency {
+    let latency = slow.variants[0].cluster.link.latency;
+    if latency == own.variants[0].cluster.link.latency {
         return None;
     }
 
     // A fault at a round time meets evenly spaced records in the same phase on every seed.
     let mut set = vec![format!("latency={}", format_latency(latency))];
-    if own.producers().all(|(_, load, _)| load.rate.is_some()) {
+    if slow.variants[0].producers().all(|(_, load, _)| load.rate.is_some()) {
         set.push("arrivals=random".to_owned());
     }
-    let (_, slow) = with_overrides(scenario, text, &set).ok()?;
-    let variant = slow.variants.iter().position(|it| it.label() == report.label)?;
-    let scenario = thinned(with_only(&slow, variant));
 
-    let budget = resources.budget.part(1, 2);
-    let mut lab = Lab::open(&scenario, report.seed, None, Resources { budget, ..resources });
-    let mut found = FurtherSeeds::default();
-    add_seeds(&mut lab, 0..SLOW_SEEDS_MAX, &mut found);
-
-    let FurtherSeeds { seeds, mut harms, .. } = found;
-    harms.retain(|it| {
-        matches!(it.harm, Harm::Rule(..))
-            || it.harm.metric().is_some_and(|it| it.is_harm_to_records())
-    });
-    if seeds == 0 {
-        return None;
-    }
-    Some(SlowLinks { latency: format_latency(latency), set, is_on_copy, seeds, harms })
-}
-
-/// Counts the seeds with these numbers, until the budget is spent.
-fn add_seeds(lab: &mut Lab<'_>, numbers: std::ops::Range<usize>, found: &mut FurtherSeeds) {
-    let plan = lab.plan(Difference::WithModes);
-    let seeds: Vec<u64> = numbers.map(|nth| lab.seed(nth)).collect();
-    for (nth, &seed) in seeds.iter().enumerate() {
-        lab.prepare_seeds(&plan, seeds[nth..].iter().copied());
-        let Ok(trial) = lab.trial(&plan, seed) else { break };
-        found.add(&trial.report);
-    }
+    let text = render(&slow, &[]);
+    let slow = parse(&own.name, &own.file, &text).ok()?;
+    let (_, slow) = with_overrides(&slow, &text, &set).ok()?;
+    Some((slow, set))
 }

@@ -189,7 +189,7 @@ impl Setup {
 
         let is_paced = conditions != Conditions::OwnLoad && load::pace(&mut base.variants[0]);
         if conditions == Conditions::SlowLinks {
-            base = slowed(&base, load::is_large(&longest(&base).variants[0]));
+            base = with_slow_links(&base, load::is_large(&longest(&base).variants[0]));
         }
         Some(Setup { conditions, base: reparsed(&base)?, is_paced, own_end })
     }
@@ -331,13 +331,14 @@ pub(crate) fn with_faults_of(
 
 /// A scenario with its own faults and its own load, on slow links. `own` has one variant.
 pub(crate) fn on_slow_links(own: &Scenario) -> Option<(Scenario, Changes)> {
-    let mut slow = slowed(own, load::is_large(&own.variants[0]));
+    let mut slow = with_slow_links(own, load::is_large(&own.variants[0]));
     slow.variants[0].is_calm = false;
     Some((reparsed(&slow)?, Changes { has_slow_links: true, ..Changes::default() }))
 }
 
-/// Slow links cannot carry a large load, and need none for its races.
-fn slowed(scenario: &Scenario, is_large: bool) -> Scenario {
+/// The only variant of a scenario on slow links, with only its limits on harm to records. Such
+/// links cannot carry a load that `is_large`, and need none for its races.
+pub fn with_slow_links(scenario: &Scenario, is_large: bool) -> Scenario {
     let mut slow = scenario.clone();
     if is_large && let Some(thin) = Reduction::all_of(&scenario.variants[0]).first() {
         slow = thin.apply(&slow);
@@ -417,7 +418,7 @@ fn checked(mut scenario: Scenario, changes: Changes) -> Scenario {
 }
 
 /// Whether an expectation is an upper limit on harm to records, or on a failed check.
-fn limits_harm(expected: &Expectation) -> bool {
+pub fn limits_harm(expected: &Expectation) -> bool {
     let metric = expected.metric.parse::<Metric>().ok();
     metric.is_none_or(Metric::is_harm_to_records) && is_upper_limit(expected)
 }

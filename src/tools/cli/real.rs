@@ -139,7 +139,7 @@ fn compare<'a>(
 
     let saved = Arc::new(SavedScenario::rendered(scenario));
     let mut model = Vec::new();
-    for seed in (0..args.seeds).map(|nth| task.seed.wrapping_add(nth)) {
+    for seed in (0..args.seeds.unwrap_or(1)).map(|nth| task.seed.wrapping_add(nth)) {
         let outcome = run_one(scenario, variant, seed, RunOptions::default());
         let mut run = CheckedRun::of(scenario, variant, &outcome);
         run.saved = Some(saved.clone());

@@ -175,7 +175,8 @@ const SIMULATOR: &[Suite] = &[
         steps: &[
             "RUSTFLAGS='-C debug-assertions=on' cargo build --profile $PROFILE --quiet --bin \
              faultline --lib --target-dir target/assertions",
-            "target/assertions/$PROFILE/faultline run scenarios --out target/assertions/reports",
+            "target/assertions/$PROFILE/faultline run scenarios --no-experiments \
+             --out target/assertions/reports",
             "target/assertions/$PROFILE/faultline fuzz --seeds 1000 --explain-all --no-shrink",
         ],
     },
@@ -188,6 +189,16 @@ const ANSWERS: &[Suite] = &[
         needs: &[],
         steps: &["FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test testbed -- \
              --include-ignored laws::"],
+    },
+    Suite {
+        name: "verdicts",
+        about: "all scenarios and some generated services, with the further seeds that a user gets",
+        needs: &[],
+        steps: &[
+            "$FAULTLINE run scenarios --out target/verdicts",
+            "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test cli -- \
+             --ignored seeds::a_service",
+        ],
     },
     Suite {
         name: "explanations",

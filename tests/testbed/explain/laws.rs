@@ -110,14 +110,38 @@ fn with_textbook_settings_a_tolerated_fault_loses_duplicates_and_skips_nothing()
 
 #[test]
 fn with_any_settings_the_result_is_never_a_bug() {
-    check(&[Settings::Any], 24, |service| {
-        let run = checked(&service);
-        let has_bug = run.checks.check_results.iter().any(|finding| finding.ruling.is_bug())
-            || run.metrics.loss.as_ref().is_some_and(|ruling| ruling.is_bug());
-        if has_bug || run.conclusion.verdict > Verdict::Unexpected {
-            return LawResult::Broken(service, problems_of(&run));
+    check(&[Settings::Any], 24, has_no_bug);
+}
+
+fn has_no_bug(service: Service) -> LawResult {
+    let run = checked(&service);
+    let has_bug = run.checks.check_results.iter().any(|finding| finding.ruling.is_bug())
+        || run.metrics.loss.as_ref().is_some_and(|ruling| ruling.is_bug());
+    if has_bug || run.conclusion.verdict > Verdict::Unexpected {
+        return LawResult::Broken(service, problems_of(&run));
+    }
+    LawResult::Holds
+}
+
+#[test]
+fn ten_times_the_partitions_or_the_rate_give_no_bug() {
+    for keys in [&["partitions"][..], &["rate", "records"]] {
+        check_on(sample(2, 1..=40), BOTH, |mut service| {
+            service.multiply(keys, 10);
+            has_no_bug(service)
+        });
+    }
+}
+
+#[test]
+fn an_outage_that_lasts_ten_times_as_long_gives_no_bug() {
+    check_on(sample(2, 1..=40), BOTH, |mut service| {
+        for fault in &mut service.faults {
+            fault.length = fault.length.map(|length| length * 10);
+            service.duration = service.duration.max(fault.at + fault.length.unwrap_or_default());
         }
-        LawResult::Holds
+        service.remove_records();
+        has_no_bug(service)
     });
 }
 

@@ -406,19 +406,15 @@ fn an_undisturbed_warm_group_has_no_rebalance() {
 }
 
 #[test]
-fn a_further_seed_that_does_not_finish_is_named() {
-    let mut lucky = run(RESTART, 0);
-
+fn a_further_seed_that_does_not_finish_fails_its_file() {
     let scenario = read(RESTART);
     let mut outcome = run_one(&scenario, 0, 7, RunOptions::default());
     outcome.end = End::Panicked("planted".to_owned());
 
+    let mut lucky = run(RESTART, 0);
     let further = lucky.further_seeds.get_or_insert_default();
     further.add(&CheckedRun::of(&scenario, 0, &outcome));
-
-    let printed = human(&[lucky], Look::plain(200), Detail::Brief);
-    assert!(printed.contains("did not finish on 1 further seed."), "{printed}");
-    assert!(printed.contains("--seed 7"), "{printed}");
+    assert_eq!([&further.failed, &further.unfinished], [&[7]; 2]);
 }
 
 #[test]

@@ -167,16 +167,51 @@ impl IndexedRun<'_> {
     }
 
     /// The brokers that hold a record at an event, without those that have silently dropped it.
+    /// Returns `None` if the run never shows whether one of them still has it.
     pub(super) fn true_holders(
         &self,
         partition: Name,
         offset: Offset,
         holdings: &[Holding],
         at: usize,
-    ) -> Vec<BrokerId> {
+    ) -> Option<Vec<BrokerId>> {
         let kept =
             holdings.iter().filter(|holding| !self.is_dropped(partition, offset, holding, at));
-        holders(&kept.cloned().collect_vec(), at)
+        let holders = holders(&kept.cloned().collect_vec(), at);
+
+        let is_in_doubt = |broker: &BrokerId| {
+            self.unsettled_power_loss(partition, offset, *broker).is_some_and(|loss| loss <= at)
+        };
+        if holders.iter().any(is_in_doubt) {
+            Mark::CopyStaysInDoubt.hit();
+            return None;
+        }
+        Some(holders)
+    }
+
+    /// The event at which a broker lost power before it had flushed an offset, if it never says
+    /// what is left of that log.
+    fn unsettled_power_loss(
+        &self,
+        partition: Name,
+        offset: Offset,
+        broker: BrokerId,
+    ) -> Option<usize> {
+        let mut is_flushed = false;
+        let mut power_loss = None;
+        let steps = self.outcome.timeline.steps(partition);
+        for step in steps.iter().filter(|step| step.broker == broker) {
+            match step.change {
+                Change::Flushed(end) => is_flushed = offset < end,
+                Change::Truncated(end, _) if end <= offset => is_flushed = false,
+                Change::Stopped { power_lost: true, disk_replaced: false } if !is_flushed => {
+                    power_loss.get_or_insert(step.at.event);
+                }
+                Change::Loaded(_) | Change::TookRole { .. } => power_loss = None,
+                _ => {}
+            }
+        }
+        power_loss
     }
 
     /// The producer of a record that retention has `deleted` only because it was dated back.

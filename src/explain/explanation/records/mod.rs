@@ -127,19 +127,21 @@ impl ExplanationBuilder<'_, '_> {
             if is_cause {
                 self.follow(at);
             }
-            if !run.is_dropped(partition, copy.offset, holding, at - 1) {
+            if !run.is_dropped(partition, copy.offset, holding, at - 1)
+                && let Some(holders) = run.true_holders(partition, copy.offset, &holdings, at)
+            {
                 let role = if is_cause && how != Loss::Deleted { Role::Cause } else { Role::Step };
-                let holders = run.true_holders(partition, copy.offset, &holdings, at);
                 self.say_at(role, at, Fact::CopyLost { partition, offset, epoch, how, holders });
             }
         }
 
         self.follow(sealed);
-        if fate == Fate::Election(sealed) && appended < sealed {
-            let holders = run.true_holders(partition, copy.offset, &holdings, sealed);
-            if !holders.is_empty() {
-                self.say_at(Role::Cause, sealed, Fact::Held { partition, offset, epoch, holders });
-            }
+        if fate == Fate::Election(sealed)
+            && appended < sealed
+            && let Some(holders) = run.true_holders(partition, copy.offset, &holdings, sealed)
+            && !holders.is_empty()
+        {
+            self.say_at(Role::Cause, sealed, Fact::Held { partition, offset, epoch, holders });
         }
     }
 

@@ -68,6 +68,7 @@ check-obstacle = {$kind ->
     [faults-too-late] every fault began after all work had ended
     [never-ended] that time had not ended when the run did
     [group-not-done] group {$group} had not finished its work when the run ended
+    [cut-short] the run ended a fault early, while records waited. Set `duration` to at least {$seconds}s
     [share-group-unseen] the checks on polls do not see share consumers
     [keys-may-move] keys may move here, because the producers share no hash or the partitions change (`reordered` shows the harm to a group)
     [not-calm] the scenario is not calm, or its run did not reach its end
@@ -93,6 +94,14 @@ advice-on-unchecked = {$is_late ->
     }
 problem-failed = expected {$claim}, but the run has {$found}
 problem-unchecked = {$claim} was not checked, because {$reason}
+problem-seeds = {$failed} of {$tried} seeds {$failed ->
+    [1] fails, which is this one
+   *[other] fail, and this is the first of them
+    }
+problem-slow-links = this run has slow links ({$latency}){$is_on_copy ->
+    [true] {" "}and a thinner load
+   *[false] {""}
+    }, as a busy or distant cluster has. On those, the seeds that fail are {$slow_failed} of {$slow_tried}, and on the file's own links {$failed} of {$tried}. {$file} has this run. To check only your own links, set `latency` in [cluster]
 problem-not-calm = the scenario is not calm: correct it, or remove `calm = true`
 problem-panicked = panicked: {$message}
 problem-unfinished = did not finish: {$waiting}

@@ -597,11 +597,14 @@ client-error = {$error} {times}{$fatal ->
    *[false] {""}
     }
 with-mode = {$harm}: {$mode}.
-passing-seeds = {$passed} of {$tried} pass.
-closest-seed = {$has_failed ->
-    [true] At worst, {row-failure}. To see why, run `{$command}`.
-   *[false] At worst, {row-value}.
+passing-seeds = {$variant ->
+    [null] {""}
+   *[other] With {$variant},{" "}
+    }{$tried ->
+    [1] 1 of 1 passes. `--seeds` plays more.
+   *[other] {$tried} of {$tried} pass.
     }
+closest-seed = At worst, {row-value}.
 on-slow-links = On slow links ({$latency}){$is_on_copy ->
     [true] {" "}and a thinner load
    *[false] {""}
@@ -671,10 +674,6 @@ harmful-seeds = {$seeds} of {$tried} seeds {$harm ->
         }
        *[other] had harm such as {harm-amount}
     }. In the first: {$mode}. To see why, run `{$command}`.
-unfinished-seeds = The run did not finish on {$seeds} further {$seeds ->
-        [1] seed
-       *[other] seeds
-    }. To see why, run `{$command}`.
 harmed = {$harm ->
     [lost-acked] {$amount} of {$acked} acknowledged records {were} lost
     [lost] {$amount} of {$sent} sent records {were} lost
@@ -811,6 +810,8 @@ title =
 
 caveats =
     .no-such-setting = Real Kafka has no such setting.
+    .fails-on-further-seed = It fails on a seed that `faultline run` plays.
+    .fails-on-slow-links = It fails on the slow links that `faultline run` plays.
     .any-rack = It also passes if the fault hits another rack.
     .new-group = A new group has no committed offsets, so copy them before its members start.
     .wait-for-reassignment = Begin the work only when the reassignment has ended.

@@ -67,6 +67,7 @@ check-obstacle = {$kind ->
     [faults-too-late] 所有故障都在负载结束后才开始
     [never-ended] 运行结束时，这段时间还没有结束
     [group-not-done] 运行结束时，消费组 {$group} 还没有完成工作
+    [cut-short] 运行提前结束了一个故障，而当时还有消息在等待。请把 `duration` 设为至少 `{$seconds}s`
     [share-group-unseen] 针对 poll 的检查看不到共享组的消费者
     [keys-may-move] 生产者的哈希方式不同或分区数有变化，key 本来就可能换分区（对消费组的影响见 `reordered`）
     [not-calm] 场景不满足 `calm` 的条件，或运行没有完成
@@ -93,6 +94,11 @@ advice-on-unchecked = {$is_late ->
     }
 problem-failed = 预期 {$claim}，实际为 {$found}
 problem-unchecked = 预期 {$claim} 无法检查，因为{$reason}
+problem-seeds = {$tried} 个种子中有 {$failed} 个失败，这是其中第一个
+problem-slow-links = 本次运行使用慢速链路（`{$latency}`）{$is_on_copy ->
+    [true] 和较小的负载
+   *[false] {""}
+    }，相当于繁忙或相距较远的集群。在这样的链路上，{$slow_tried} 个种子中有 {$slow_failed} 个失败；在文件自己的链路上，{$tried} 个中有 {$failed} 个失败。本次运行保存在 `{$file}`。如果只想检查自己的链路，请在 `[cluster]` 中设置 `latency`
 problem-not-calm = 场景不满足 `calm` 的条件：请修正场景，或删除 `calm = true`
 problem-panicked = 运行发生 panic：`{$message}`
 problem-unfinished = 运行未能结束：`{$waiting}`

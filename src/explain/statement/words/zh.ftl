@@ -594,11 +594,14 @@ client-error = {$error} {$amount} 次{$fatal ->
    *[false] {""}
     }
 with-mode = {$harm}：{$mode}。
-passing-seeds = {$tried} 个中 {$passed} 个通过。
-closest-seed = {$has_failed ->
-    [true] 最差时 {row-failure}。运行 `{$command}` 查看原因。
-   *[false] 最差时 {row-value}。
+passing-seeds = {$variant ->
+    [null] {""}
+   *[other] {$variant} 时，
+    }{$tried} 个中 {$tried} 个通过。{$tried ->
+    [1] 用 `--seeds` 可以多运行几个。
+   *[other] {""}
     }
+closest-seed = 最差时 {row-value}。
 on-slow-links = 在慢速链路（{$latency}）{$is_on_copy ->
     [true] 和较小的负载下
    *[false] 上
@@ -627,7 +630,6 @@ harmful-seeds = {$tried} 个种子中有 {$seeds} 个{$harm ->
         [lost] 丢失了消息
        *[other] 出现了损害，例如 {harm-amount}
     }。其中第一个：{$mode}。要查看原因，请运行 `{$command}`。
-unfinished-seeds = 另有 {$seeds} 个种子的运行没有完成。要查看原因，请运行 `{$command}`。
 harmed = {$variant ->
     [null] {""}
    *[other] {$variant} 时，
@@ -738,6 +740,8 @@ title =
 
 caveats =
     .no-such-setting = 真实的 Kafka 没有这个配置。
+    .fails-on-further-seed = 在 `faultline run` 会运行的某个种子下，它仍然失败。
+    .fails-on-slow-links = 在 `faultline run` 会运行的慢速链路上，它仍然失败。
     .any-rack = 故障发生在其他机架时，它也能通过。
     .new-group = 新的消费组没有已提交的 offset，启动成员之前要先复制过去。
     .wait-for-reassignment = 等副本迁移完成后再开始操作。

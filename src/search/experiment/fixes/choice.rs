@@ -90,8 +90,14 @@ impl Search<'_, '_> {
         let FailingRun { report, lead, .. } = *self.subject;
         let attempt = &self.attempts[index];
 
-        let costs = price::costs(lead.harm, self.goal, self.survey, &attempt.trials);
-        let calm = price::without_faults(self.lab, &attempt.plan)?;
+        let own_latency = report.own_latency();
+        let costs = match own_latency {
+            Some(latency) => {
+                price::costs_on_own_links(self.lab, lead.harm, self.goal, &attempt.plan, latency)?
+            }
+            None => price::costs(lead.harm, self.goal, self.survey, &attempt.trials),
+        };
+        let calm = price::without_faults(self.lab, &attempt.plan, own_latency)?;
         let is_trade = attempt.weakens_guarantee
             || calm.is_trade()
             || costs.iter().any(|cost| !price::is_fair(cost, lead.harm));

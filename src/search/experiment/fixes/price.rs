@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use faultline_explanation::Harm;
 use faultline_verdict::{CalmPrice, Check, CheckedRun, Effect, Goal, Metric, Shift};
+use faultline_world::sim::Latency;
 
 use crate::lab::{Difference, Lab, Plan, Spent, Trial};
 use crate::survey::Survey;
@@ -85,13 +86,42 @@ fn misses_records(harm: Harm) -> bool {
     matches!(harm, Lost | UnreadableRecords | Skipped | Unprocessed | MirrorMissing)
 }
 
-/// Compares the runs without faults, without and with a change.
-pub(super) fn without_faults(lab: &mut Lab<'_>, changed: &Plan) -> Result<CalmPrice, Spent> {
-    let unchanged = lab.plan(Difference::None).calm();
-    let changed = changed.clone().calm();
+/// As [`costs`] for a change that was found on slow links. The user pays its price on links with
+/// the file's own `latency`.
+pub(super) fn costs_on_own_links(
+    lab: &mut Lab<'_>,
+    fixed: Harm,
+    goal: Goal,
+    changed: &Plan,
+    latency: Latency,
+) -> Result<Vec<Effect>, Spent> {
+    let unchanged = lab.plan(Difference::None).on_own_links(Some(latency));
+    let changed = changed.clone().on_own_links(Some(latency));
 
+    let mut survey = Survey { damaged: Vec::new(), ..Survey::new(lab, fixed) };
+    let mut trials = BTreeMap::new();
+    for nth in 0..CALM_SEEDS {
+        let seed = lab.seed(nth);
+        lab.prepare([(unchanged.clone(), seed), (changed.clone(), seed)]);
+        survey.damaged.push(lab.trial(&unchanged, seed)?);
+        trials.insert(seed, lab.trial(&changed, seed)?);
+    }
+    Ok(costs(fixed, goal, &survey, &trials))
+}
+
+/// Compares the runs without faults, without and with a change. They get the `own_latency` of the
+/// user's file, if the lab has slow links.
+pub(super) fn without_faults(
+    lab: &mut Lab<'_>,
+    changed: &Plan,
+    own_latency: Option<Latency>,
+) -> Result<CalmPrice, Spent> {
     // A scenario without faults already has all of this among its costs, except for the latency.
+    let unchanged = lab.plan(Difference::None).calm();
     let has_faults = unchanged.difference != Difference::None;
+
+    let unchanged = unchanged.on_own_links(own_latency);
+    let changed = changed.clone().calm().on_own_links(own_latency);
 
     let mut common: Option<CalmPrice> = None;
     for nth in 0..CALM_SEEDS {
@@ -117,10 +147,8 @@ pub(super) fn without_faults(lab: &mut Lab<'_>, changed: &Plan) -> Result<CalmPr
 
 fn compare(before: &CheckedRun, after: &CheckedRun) -> CalmPrice {
     let mut pairs = before.conclusion.expectations.iter().zip(&after.conclusion.expectations);
-    let broken = pairs.find(|(old, new)| {
-        let demands_harm = old.is_positive && old.metric.is_none_or(Metric::is_cost);
-        old.check == Check::Met && new.has_failed() && !demands_harm
-    });
+    let broken =
+        pairs.find(|(old, new)| old.check == Check::Met && new.has_failed() && !old.demands_harm());
 
     CalmPrice {
         latency_rise_ms: 0,

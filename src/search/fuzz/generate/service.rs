@@ -82,6 +82,16 @@ impl Service {
         self.setup = lines.map(|line| format!("{line}\n")).collect();
     }
 
+    /// Multiplies the numbers under these keys of its topics and workloads.
+    pub fn multiply(&mut self, keys: &[&str], factor: u64) {
+        let multiplied = |line: &str| {
+            let (key, value) = line.split_once(" = ").filter(|(key, _)| keys.contains(key))?;
+            Some(format!("{key} = {}", value.parse::<u64>().ok()? * factor))
+        };
+        let lines = self.setup.lines().map(|line| multiplied(line).unwrap_or(line.to_owned()));
+        self.setup = lines.map(|line| line + "\n").collect();
+    }
+
     /// # Panics
     /// If a caller has made it invalid.
     pub fn scenario(&self) -> Scenario {

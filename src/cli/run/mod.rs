@@ -1,5 +1,7 @@
 //! `faultline run` runs scenarios, and writes their verdicts and reports.
 
+mod seeds;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,8 +11,8 @@ use std::sync::{Arc, Mutex};
 use anyhow::Context as _;
 use faultline_checker::RunOutcome;
 use faultline_experiment::{
-    Budget, Original, Resources, Sweep, Workers, confirm, has_failed_program, has_harm,
-    investigate, investigate_programs, try_further_seeds, try_slow_links,
+    Budget, Original, Resources, SlowFile, Sweep, Workers, confirm, has_failed_program, has_harm,
+    investigate, investigate_all_seeds, investigate_programs,
 };
 use faultline_run_report::files::{self, Kept};
 use faultline_run_report::folder::OutputFolder;
@@ -42,7 +44,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     args.logging.start(LevelFilter::OFF)?;
     let records = scenarios.iter().flat_map(|scenario| &scenario.variants).map(records_of).max();
     faultline_allocator::expect_records(records.unwrap_or(0));
-    let tasks = tasks(&scenarios, &args.choice, args.seeds)?;
+    let tasks = tasks(&scenarios, &args.choice, args.seeds.unwrap_or(1))?;
 
     for scenario in &scenarios {
         length::warn(scenario);
@@ -61,7 +63,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         }
         _ => None,
     };
-    let writer = Writer::new(&args, &scenarios, &tasks, text, jobs.into());
+    let writer = Writer::new(&args, (&scenarios, &texts), &tasks, text, jobs.into());
     writer.check_folders()?;
 
     let saved = scenarios.iter().zip(&texts);
@@ -140,7 +142,6 @@ fn complete(writer: &Writer<'_>, verdict: Option<&Answer>) -> anyhow::Result<Exi
 
     // After Ctrl-C, the report has the results that these had until then.
     catch(|| writer.experiment());
-    catch(|| writer.try_seeds());
     print_rest(has_rest, writer)?;
 
     let (reports, page) = writer.finish()?;
@@ -292,6 +293,10 @@ struct Collected {
     reports: BTreeMap<usize, CheckedRun>,
     /// The run of each variant that is shown in detail.
     shown: BTreeMap<usize, Shown>,
+    /// The variants that have failed on slow links, each with the file of that run.
+    slow: BTreeMap<usize, Arc<SlowFile>>,
+    /// All its runs are done, and so are their further seeds.
+    has_verdict: bool,
     /// Its report is on the disk.
     is_written: bool,
 }
@@ -313,6 +318,7 @@ impl Collected {
 struct Writer<'a> {
     args: &'a RunArgs,
     scenarios: &'a [Scenario],
+    texts: &'a [String],
     tasks: &'a [Task],
     /// The tasks of each scenario.
     ranges: Vec<Range<usize>>,
@@ -331,7 +337,7 @@ struct Writer<'a> {
 impl<'a> Writer<'a> {
     fn new(
         args: &'a RunArgs,
-        scenarios: &'a [Scenario],
+        (scenarios, texts): (&'a [Scenario], &'a [String]),
         tasks: &'a [Task],
         text: Option<String>,
         jobs: usize,
@@ -343,6 +349,7 @@ impl<'a> Writer<'a> {
         Writer {
             args,
             scenarios,
+            texts,
             tasks,
             ranges,
             collected,
@@ -384,7 +391,7 @@ impl<'a> Writer<'a> {
         let can_wait = self.scenarios.len() == 1 && index + self.jobs >= self.tasks.len();
         let is_wanted = is_first(&lock(&self.collected[task.scenario]));
         let details =
-            if is_wanted && !can_wait { self.details(task, &report, &outcome) } else { None };
+            if is_wanted && !can_wait { self.own_details(task, &report, &outcome) } else { None };
 
         // After Ctrl-C, the report may already have begun without this run.
         let mut collected = lock(&self.collected[task.scenario]);
@@ -410,6 +417,14 @@ impl<'a> Writer<'a> {
             return;
         }
 
+        drop(collected);
+        catch(|| self.try_seeds(task.scenario));
+
+        let mut collected = lock(&self.collected[task.scenario]);
+        if interrupt::is_interrupted() {
+            return;
+        }
+        collected.has_verdict = true;
         faultline_run_report::ask_for_difference(collected.reports.values_mut());
         let is_final = !collected.reports.values().any(has_failed_program);
         if self.scenarios.len() > 1 && is_final {
@@ -417,8 +432,19 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Reads a whole outcome. If that fails, it notes the error.
-    fn details(&self, task: Task, report: &CheckedRun, outcome: &RunOutcome) -> Option<Details> {
+    fn own_details(&self, task: Task, run: &CheckedRun, outcome: &RunOutcome) -> Option<Details> {
+        self.details(task, (&self.scenarios[task.scenario], task.variant), run, outcome)
+    }
+
+    /// Reads the whole outcome of a variant that was played for a task. If that fails, it notes the
+    /// error.
+    fn details(
+        &self,
+        task: Task,
+        (scenario, variant): (&Scenario, usize),
+        report: &CheckedRun,
+        outcome: &RunOutcome,
+    ) -> Option<Details> {
         let own_tasks = &self.tasks[self.ranges[task.scenario].clone()];
         let variants = own_tasks.chunk_by(|a, b| a.variant == b.variant).count();
         let kept = match Kept::of(report, outcome, self.args.keep()) {
@@ -431,7 +457,7 @@ impl<'a> Writer<'a> {
 
         let mut original = None;
         if self.text.is_some() && has_harm(report) && Budget::RUN.is_enough_for(report) {
-            original = Some(Original::of(&self.scenarios[task.scenario], task.variant, outcome));
+            original = Some(Original::of(scenario, variant, outcome));
         }
         Some(Details { kept, original })
     }
@@ -446,19 +472,24 @@ impl<'a> Writer<'a> {
             let task = self.tasks[index];
             let collected = &self.collected[task.scenario];
             let report = lock(collected).reports[&index].clone();
-            let details = self.details(task, &report, &outcome);
+            let details = self.own_details(task, &report, &outcome);
             lock(collected).shown.get_mut(&task.variant).expect("it is shown").details = details;
         });
     }
 
     /// Keeps the runs that are done from passing for all that were asked for.
     fn note_missing_runs(&self) {
-        let done: usize = self.collected.iter().map(|it| lock(it).reports.len()).sum();
+        let is_cut = !self.have_all_verdicts();
         for collected in &self.collected {
             for report in lock(collected).reports.values_mut() {
-                report.recording.is_of_interrupted_command = done < self.tasks.len();
+                report.recording.is_of_interrupted_command = is_cut;
             }
         }
+    }
+
+    fn have_all_verdicts(&self) -> bool {
+        let mut scenarios = self.collected.iter().zip(&self.ranges);
+        scenarios.all(|(collected, tasks)| tasks.is_empty() || lock(collected).has_verdict)
     }
 
     fn reports(&self) -> Vec<CheckedRun> {
@@ -512,6 +543,8 @@ impl<'a> Writer<'a> {
         let mut known = format!("{runs_done} of {} runs were done", self.tasks.len());
         if !lock(&self.unexamined).is_empty() {
             known.push_str(", but not the further runs that examine a program's failure");
+        } else if runs_done == self.tasks.len() && !self.have_all_verdicts() {
+            known.push_str(", but not their further seeds");
         }
         Some(known)
     }
@@ -562,7 +595,15 @@ impl<'a> Writer<'a> {
             let original = lock(collected).take_original(variant);
             let sweep = Some(self.sweep(variant));
             let resources = Resources { budget, workers: workers.clone(), original, sweep };
-            investigate(scenario, variant, text, &mut report, resources);
+            let own = (scenario, text.as_str());
+            let slow = lock(collected).slow.get(&variant).cloned();
+            if let Some(slow) = slow {
+                investigate_all_seeds(own, (&slow.scenario, &slow.text), 0, &mut report, resources);
+            } else if self.plays_further_seeds() {
+                investigate_all_seeds(own, own, variant, &mut report, resources);
+            } else {
+                investigate(scenario, variant, text, &mut report, resources);
+            }
 
             // The report saves the confirmation of only the run that answers.
             if Some(index) == answering {
@@ -581,7 +622,7 @@ impl<'a> Writer<'a> {
         let failed = runs.filter(|(_, run)| run.conclusion.verdict == Verdict::Unexpected);
         Sweep {
             first_seed: self.tasks[0].seed,
-            failed_seeds: failed.map(|(_, run)| run.seed).collect(),
+            failed_seeds: failed.flat_map(|(_, run)| run.failed_seeds()).collect(),
         }
     }
 
@@ -599,48 +640,6 @@ impl<'a> Writer<'a> {
         let shown = collected.shown.get_mut(&variant).expect("only shown runs get experiments");
         if let Some(details) = &mut shown.details {
             details.kept.add_copy(report, &outcome);
-        }
-    }
-
-    /// Whether all variants pass and their faults have harmed no record, on a seed that nobody has
-    /// chosen.
-    fn awaits_seeds(&self) -> bool {
-        if self.text.is_none() || self.args.choice.seed.is_some() || self.args.seeds > 1 {
-            return false;
-        }
-
-        let collected = lock(&self.collected[0]);
-        collected.reports.values().all(|run| run.has_survived_faults && !run.has_harm_in_question())
-    }
-
-    /// Tries further seeds if the faults have harmed no record. That changes no verdict.
-    fn try_seeds(&self) {
-        if !self.awaits_seeds() {
-            return;
-        }
-
-        let scenario = &self.scenarios[0];
-        let budget = Budget::for_seeds(self.tasks.len());
-        let workers = Workers::new(self.jobs);
-        let _spinner = pool::spinner_of_experiments(workers.clone());
-
-        let reports = lock(&self.collected[0]).reports.clone();
-        for (index, mut report) in reports {
-            if interrupt::is_interrupted() {
-                return;
-            }
-
-            let variant = self.tasks[index].variant;
-            let resources =
-                || Resources { budget, workers: workers.clone(), original: None, sweep: None };
-            if budget.is_enough_for(&report) {
-                report.further_seeds = try_further_seeds(scenario, variant, &report, resources());
-            }
-            if report.further_seeds.as_ref().is_none_or(|further| further.harms.is_empty()) {
-                let file = (scenario, self.text.as_deref().expect("only a file awaits seeds"));
-                report.slow_links = try_slow_links(file, variant, &report, resources());
-            }
-            lock(&self.collected[0]).reports.insert(index, report);
         }
     }
 
@@ -731,14 +730,17 @@ impl<'a> Writer<'a> {
 
 /// Says what the index of several scenarios was made from.
 fn origin(args: &RunArgs, scenarios: &[Scenario]) -> Origin {
-    let seeds = match (args.choice.seed, args.seeds) {
+    let seeds = match (args.choice.seed, args.seeds.unwrap_or(1)) {
         (Some(first), seeds) => page::seeds(first, seeds),
         (None, 1) => Text::verbatim("that of each scenario"),
         (None, seeds) => Text::verbatim(format!("{seeds} seeds, from that of each scenario on")),
     };
     let paths = args.paths.iter().map(|path| shell_word(&path.to_string_lossy())).join(" ");
     let options = format!("{}{}", consent_option(), args.choice.options());
-    let command = format!("faultline run {paths}{options} --seeds {}", args.seeds);
+    let mut command = format!("faultline run {paths}{options}");
+    if let Some(seeds) = args.seeds.or(args.no_experiments.then_some(1)) {
+        command += &format!(" --seeds {seeds}");
+    }
 
     let input = Text::verbatim(count(scenarios.len() as u64, "scenario"));
     Origin { input, seeds: Some(seeds), command: Some(command), neighbours: None }

@@ -1,0 +1,195 @@
+//! The verdict of `faultline run` covers the further seeds that it has played.
+
+use std::fs;
+use std::path::Path;
+
+use faultline_fuzz::generate::service::{Settings, services};
+use faultline_testkit::sample;
+use proptest::strategy::{Strategy as _, ValueTree as _};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
+use serde_json::{Value, json};
+
+use crate::answers::{directory_with, shell};
+
+/// It loses records only on slow links.
+const ON_SLOW_LINKS: &str = include_str!("../fixtures/verdicts/acks-1-passes.toml");
+/// Its only event is the end of a member, which skips a record on some seeds.
+const ON_SOME_SEEDS: &str = include_str!("../fixtures/verdicts/offset-stored-before-work.toml");
+
+/// It expects nothing and has no fault, so it gets no further seed.
+const IDLE: &str = "# Two records arrive.
+topic = [{ name = 't', replication-factor = 1 }]
+workload = [{ kind = 'produce', topic = 't', acks = 'all', records = 2 }]
+";
+
+/// The exit code, and the output on one line.
+fn said(line: &str, here: impl AsRef<Path>) -> (i32, String) {
+    let output = shell(line, here);
+    let text = String::from_utf8(output.stdout).unwrap();
+    (output.status.code().unwrap(), Vec::from_iter(text.split_whitespace()).join(" "))
+}
+
+/// The exit code and the runs of `mine.toml`. Beside another file, it gets no experiments.
+fn in_folder(options: &str, here: &Path) -> (i32, Vec<Value>) {
+    fs::write(here.join("idle.toml"), IDLE).unwrap();
+    runs_of(&format!("mine.toml idle.toml --out both {options}"), here)
+}
+
+fn runs_of(arguments: &str, here: &Path) -> (i32, Vec<Value>) {
+    let output = shell(&format!("faultline run {arguments} --format json"), here);
+    let mut report: Value = serde_json::from_slice(&output.stdout).expect(arguments);
+    let mut runs = std::mem::take(report["runs"].as_array_mut().unwrap());
+    runs.retain(|run| run["file"] == "mine.toml");
+    (output.status.code().unwrap(), runs)
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_failure_on_slow_links_has_a_file_a_page_and_a_fix_that_passes() {
+    let here = directory_with(ON_SLOW_LINKS);
+    let (code, text) = said("faultline run mine.toml", &here);
+    assert_eq!(code, 1, "{text}");
+    assert!(text.starts_with("FAIL") && text.contains("slow links (20ms..60ms)"), "{text}");
+    assert!(text.contains("Fix --set acks=all "), "{text}");
+
+    // On the slow links, acks=all would cost a round trip of about 80 ms.
+    assert!(text.contains("the median latency rises by 3 ms"), "{text}");
+
+    assert_eq!(said("faultline run mine.toml --set acks=all --out fixed", &here).0, 0);
+    let alone = "faultline run reports/mine/slow-links.toml --no-experiments --out alone";
+    assert_eq!(said(alone, &here).0, 1);
+
+    fs::rename(here.path().join("reports/mine/report.html"), here.path().join("a.html")).unwrap();
+    fs::remove_dir_all(here.path().join("reports")).unwrap();
+    let (code, text) = said("faultline replay a.html --no-experiments", &here);
+    assert!(code == 0 && text.contains("FAIL") && text.contains("Confirmed: 1 run"), "{text}");
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_fix_that_breaks_a_limit_on_the_own_links_is_only_the_closest() {
+    let text = ON_SLOW_LINKS.replace("lost = 0", "lost = 0, latency = '< 1s', failed = 0");
+    let here = directory_with(&text.replace("rate = 100", "rate = 100, config.retries = 0"));
+    let (_, runs) = runs_of("mine.toml", here.path());
+
+    for fix in runs[0]["fixes"].as_array().unwrap() {
+        let set = fix["set"].as_array().unwrap().iter();
+        let options = String::from_iter(set.map(|setting| format!(" --set {setting}")));
+        let (code, _) = in_folder(&options, here.path());
+        assert_eq!(code == 0, fix["kind"] != "closest", "{fix}");
+    }
+}
+
+#[test]
+fn a_further_seed_that_fails_is_the_run_of_the_report() {
+    let here = directory_with(&ON_SOME_SEEDS.replace("30s", "16s"));
+    assert_eq!(said("faultline run mine.toml --no-experiments", &here).0, 0);
+
+    let (code, runs) = in_folder("", here.path());
+    let (run, failed) = (&runs[0], &runs[0]["further_seeds"]["failed"]);
+    assert_eq!((code, &run["verdict"]), (1, &json!("unexpected")));
+    assert!(run["seed"] == failed[0] && run["metrics"]["skipped"] == 1, "{failed}");
+
+    let count = failed.as_array().unwrap().len();
+    let sentence = format!("{count} of {} seeds fail", run["further_seeds"]["seeds"]);
+    assert!(run["problems"].to_string().contains(&sentence), "{}", run["problems"]);
+    let page = fs::read_to_string(here.path().join("both/mine/report.html")).unwrap();
+    assert!(page.contains(&sentence));
+
+    let (code, text) = said("faultline replay both/mine --no-experiments", &here);
+    assert!(code == 0 && text.contains("FAIL"), "{text}");
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn each_variant_with_a_limit_gets_seeds_whatever_the_others_show() {
+    let expect = "expect = { 'acks=0' = { lost = '> 0' }, 'acks=1' = { lost = 0 } }";
+    let text = ON_SLOW_LINKS.replace("acks = 1, ", "").replace("crash\"", "power-loss\"");
+    let here = directory_with(&text.replace("expect.\"*\" = { lost = 0 }", expect));
+
+    let (code, runs) = in_folder("", here.path());
+    let has_seeds = Vec::from_iter(runs.iter().map(|run| run["further_seeds"].is_object()));
+    assert_eq!((code, has_seeds), (1, vec![false, true, false]));
+
+    let (code, text) = said("faultline replay both/mine --no-experiments", &here);
+    assert!(code == 0 && text.contains("Confirmed: 3 runs"), "{text}");
+
+    let (_, junit) = said("faultline run mine.toml idle.toml --format junit", &here);
+    assert!(junit.contains("failures=\"1\"") && junit.contains(" seeds "), "{junit}");
+}
+
+#[test]
+fn a_file_with_its_own_latency_gets_no_slow_links_and_says_how_many_seeds_pass() {
+    let here = directory_with(&format!("{ON_SLOW_LINKS}[cluster]\nlatency = '300us..2ms'"));
+    let (code, text) = said("faultline run mine.toml", &here);
+    assert!(code == 0 && text.contains("Seeds 200 of 200 pass."), "{text}");
+    assert!(!text.contains("slow links"), "{text}");
+}
+
+#[test]
+fn a_seed_without_its_fault_does_not_count() {
+    let text = "# The fault needs a record that only some seeds have acknowledged by then.
+        duration = '1s'
+        cluster.latency = '300us..2ms'
+        topic = [{ name = 't', replication-factor = 1 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', rate = 2, arrivals = 'random' }]
+        fault = [{ when = 'acked(t) >= 1', do = 'pause', target = 'brokers', for = '10ms' }]
+        expect.'*' = { lost = 0 }";
+    let here = directory_with(text);
+
+    let (_, each) = runs_of("mine.toml --seeds 200 --no-experiments", here.path());
+    let with_fault = each.iter().filter(|run| run["verdict"] == "as-expected").count();
+    let (code, runs) = runs_of("mine.toml", here.path());
+    assert!(with_fault < 200);
+    assert_eq!((code, &runs[0]["further_seeds"]["seeds"]), (0, &json!(with_fault)));
+}
+
+#[test]
+fn a_wait_that_the_duration_has_cut_short_does_not_pass() {
+    let text = "# Writes resume soon.
+        duration = '20s'
+        topic = [{ name = 't', replicas = [[1]] }, { name = 'u', replicas = [[2]] }]
+        workload = [
+            { kind = 'produce', topic = 't', acks = 'all', rate = 2 },
+            { kind = 'produce', topic = 'u', acks = 'all', rate = 2 },
+        ]
+        fault = [{ at = '5s', do = 'crash', target = 'broker(1)', for = '90s' }]
+        expect.'topic=t' = { write-outage = '< 30s' }";
+    let run = |text: &str| said("faultline run mine.toml --no-experiments", directory_with(text));
+
+    let (code, cut) = run(text);
+    assert!(code == 1 && cut.starts_with("NOT CHECKED"), "{cut}");
+    assert!(cut.contains("Set `duration` to at least 95s"), "{cut}");
+
+    assert!(run(&text.replace("'20s'", "'95s'")).1.starts_with("FAIL"));
+    assert!(run(&text.replace("< 30s", "< 10s")).1.starts_with("FAIL"));
+    assert!(run(&text.replace("topic=t", "topic=u")).1.starts_with("PASS"));
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_service_has_one_verdict_and_exit_code_0_comes_with_no_broken_limit() {
+    for seed in sample(2, 1..=40) {
+        let config = Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() };
+        let settings = if seed % 2 == 0 { Settings::Textbook } else { Settings::Any };
+        let tree = services(settings).new_tree(&mut TestRunner::new(config)).unwrap();
+        let mut service = tree.current();
+        service.expect = "'*' = { lost = 0, duplicated = 0, skipped = 0 }".to_owned();
+        let here = directory_with(&service.text());
+
+        let (code, runs) = in_folder("--jobs 1", here.path());
+        let (code_alone, alone) = runs_of("mine.toml --jobs 2", here.path());
+        assert_eq!(code, code_alone, "service {seed}");
+        for key in ["verdict", "seed", "digest", "further_seeds", "slow_links"] {
+            assert_eq!(runs[0][key], alone[0][key], "service {seed}");
+        }
+
+        for key in ["further_seeds", "slow_links"] {
+            let harms = runs[0][key]["harms"].as_array().cloned().unwrap_or_default();
+            let is_limited = |it: &Value| {
+                ["lost", "duplicated", "skipped"].iter().any(|name| it["harm"] == *name)
+            };
+            assert!(code != 0 || !harms.iter().any(is_limited), "service {seed}: {harms:?}");
+        }
+    }
+}
