@@ -129,6 +129,8 @@ faultline_protocol::marks! {
         AppendAfterMove,
         /// A copy goes with its disk, and its broker never speaks of the partition again.
         DiskReplacedUnreported,
+        /// A broker has lost power with an unflushed copy, and never loads that log again.
+        CopyStaysInDoubt,
         /// Only the batches that failed before they were sent explain a time of lingering.
         BatchesFailUnsent,
         /// A lagging follower first copies the batch of another leader at the same offset.
