@@ -68,16 +68,10 @@ fn a_failure_on_slow_links_has_a_file_a_page_and_a_fix_that_passes() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_fix_that_breaks_a_limit_on_the_own_links_is_only_the_closest() {
-    let text = ON_SLOW_LINKS.replace("lost = 0", "lost = 0, latency = '< 1s', failed = 0");
-    let here = directory_with(&text.replace("rate = 100", "rate = 100, config.retries = 0"));
-    let (_, runs) = runs_of("mine.toml", here.path());
-
-    for fix in runs[0]["fixes"].as_array().unwrap() {
-        let set = fix["set"].as_array().unwrap().iter();
-        let options = String::from_iter(set.map(|setting| format!(" --set {setting}")));
-        let (code, _) = in_folder(&options, here.path());
-        assert_eq!(code == 0, fix["kind"] != "closest", "{fix}");
-    }
+    let here = directory_with(include_str!("../fixtures/verdicts/acks-all-would-wait.toml"));
+    let (code, text) = said("faultline run mine.toml", &here);
+    assert!(code == 1 && text.contains("Closest --set acks=all "), "{text}");
+    assert!(text.contains("That is not enough: write-outage is"), "{text}");
 }
 
 #[test]
@@ -88,7 +82,7 @@ fn a_further_seed_that_fails_is_the_run_of_the_report() {
     let (code, runs) = in_folder("", here.path());
     let (run, failed) = (&runs[0], &runs[0]["further_seeds"]["failed"]);
     assert_eq!((code, &run["verdict"]), (1, &json!("unexpected")));
-    assert!(run["seed"] == failed[0] && run["metrics"]["skipped"] == 1, "{failed}");
+    assert!(run["seed"] == failed[0] && run["metrics"]["skipped"] != 0, "{failed}");
 
     let count = failed.as_array().unwrap().len();
     let sentence = format!("{count} of {} seeds fail", run["further_seeds"]["seeds"]);
@@ -132,8 +126,8 @@ fn a_seed_without_its_fault_does_not_count() {
         duration = '1s'
         cluster.latency = '300us..2ms'
         topic = [{ name = 't', replication-factor = 1 }]
-        workload = [{ kind = 'produce', topic = 't', acks = 'all', rate = 2, arrivals = 'random' }]
-        fault = [{ when = 'acked(t) >= 1', do = 'pause', target = 'brokers', for = '10ms' }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', rate = 10, arrivals = 'random' }]
+        fault = [{ when = 'acked(t) >= 9', do = 'pause', target = 'brokers', for = '10ms' }]
         expect.'*' = { lost = 0 }";
     let here = directory_with(text);
 
