@@ -189,6 +189,24 @@ fn chosen_seeds_get_no_further_ones() {
 }
 
 #[test]
+fn a_record_that_two_groups_skip_is_one_affected_record() {
+    let here = directory_with(
+        "# Both groups begin at the end.
+        topic = [{ name = 't', replication-factor = 1 }]
+        workload = [
+            { kind = 'produce', topic = 't', acks = 'all', records = 40, rate = 2 },
+            { kind = 'consume', topic = 't', group = 'early', start = '5s' },
+            { kind = 'consume', topic = 't', group = 'late', start = '10s' },
+        ]",
+    );
+    let report = json("faultline run mine.toml --no-experiments", &here);
+    let of_late = &report["runs"][0]["groups"]["late"]["metrics"]["skipped"];
+
+    let text = prose("faultline replay mine.toml --all --no-experiments", &here);
+    assert!(text.contains(&format!("In all, {of_late} records of t-0 are affected")), "{text}");
+}
+
+#[test]
 fn plain_words_and_lines_of_logs_lead_to_their_mode() {
     for (query, mode) in [
         ("messages lost graceful shutdown", "acknowledged-before-replication"),

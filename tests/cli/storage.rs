@@ -85,7 +85,7 @@ fn the_fix_is_a_volume() {
         ("controllers = 3, combined = true", "[1, 2, 3]", "cluster-metadata-lost"),
     ] {
         let cluster = format!("{cluster}, storage = 'ephemeral'");
-        let text = scenario(&cluster, replicas, &[at_5s(STOPS[2], "brokers")]);
+        let text = scenario(&cluster, replicas, &[at_5s(STOPS[0], "brokers")]);
         let run = run(&text, "");
         assert_eq!(run["metrics"]["lost"], 20, "{text}");
         assert_eq!(run["modes"][0]["mode"], mode, "{text}");

@@ -120,7 +120,7 @@ pub fn masked(text: &str) -> String {
         let is_own_key = catalogue::find(name).is_some();
         if is_login || logins.contains(&start) || (is_secret_name(name) && !is_own_key) {
             places.push(value_at(text, start));
-        } else if is_ignored_property(name) {
+        } else if is_ignored_property(name) && !is_number(&text[start..]) {
             ignored.push(value_at(text, start));
         }
     }
@@ -135,6 +135,12 @@ pub fn masked(text: &str) -> String {
         }
     }
     String::from_utf8(bytes).expect("whole characters were replaced")
+}
+
+/// Whether a text begins with a number, as a timeout does, or a comparison with one.
+fn is_number(text: &str) -> bool {
+    let mut words = text.trim_start_matches(['=', ' ']).split([' ', ',', '}', '"', '\r', '\n']);
+    words.next().is_some_and(|word| word.parse::<f64>().is_ok())
 }
 
 /// The places that have the same text as a secret. A program may get a password without its name.

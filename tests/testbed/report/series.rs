@@ -241,29 +241,6 @@ fn a_member_that_moves_to_the_target_of_a_mirror_has_not_crashed() {
 }
 
 #[test]
-fn a_record_that_two_groups_skip_is_one_affected_record() {
-    let member = |group: &str, start: &str| {
-        format!("{{ kind = 'consume', topic = 't', group = '{group}', start = '{start}' }}")
-    };
-    let text = format!(
-        "# Both groups begin at the end.
-        topic = [{{ name = 't', replication-factor = 1 }}]
-        workload = [
-            {{ kind = 'produce', topic = 't', acks = 'all', records = 40, rate = 2 }}, {}, {}
-        ]
-        expect.'*' = {{ skipped = 0 }}",
-        member("early", "5s"),
-        member("late", "10s"),
-    );
-    let scenario = parse("two", "", &text).unwrap();
-    let run = CheckedRun::of(&scenario, 0, &run_one(&scenario, 0, 1, RunOptions::default()));
-
-    let of_late = run.metrics.shown_in(View::group("late"), Metric::Skipped);
-    let wholes = Vec::from_iter(run.all_explanations().filter_map(|it| it.same_harm));
-    assert!(!wholes.is_empty() && wholes.iter().all(|it| it.records == of_late), "{wholes:?}");
-}
-
-#[test]
 fn a_headline_rounds_its_time() {
     let run = shipped("production/pipeline-in-three-zones.toml");
     assert!((68_850..68_950).contains(&run.metric("processing-delay")));

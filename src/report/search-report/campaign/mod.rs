@@ -607,7 +607,12 @@ impl Report {
             && failures.is_empty()
             && self.gap.is_none()
         {
-            return modes::text(modes, *seeds_run, look) + &self.known_text();
+            let notes = self.tested.iter().flat_map(TestedReport::scenario_rows);
+            let mut text = modes::text(modes, *seeds_run, look);
+            for (label, note) in notes {
+                wrap(&mut text, &note, &format!("{label:<9}"), look);
+            }
+            return text + &self.known_text();
         }
 
         let runs = count(*seeds_run, "run");
