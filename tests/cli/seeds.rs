@@ -72,11 +72,13 @@ fn a_fix_that_breaks_a_limit_on_the_own_links_is_only_the_closest() {
     let (code, text) = said("faultline run mine.toml", &here);
     assert!(code == 1 && text.contains("Closest --set acks=all "), "{text}");
     assert!(text.contains("That is not enough: write-outage is"), "{text}");
+    assert!(text.contains("It fails on a seed that `faultline run` plays."), "{text}");
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_further_seed_that_fails_is_the_run_of_the_report() {
-    let here = directory_with(&ON_SOME_SEEDS.replace("30s", "16s"));
+    let here = directory_with(ON_SOME_SEEDS);
     assert_eq!(said("faultline run mine.toml --no-experiments", &here).0, 0);
 
     let (code, runs) = in_folder("", here.path());
@@ -85,7 +87,7 @@ fn a_further_seed_that_fails_is_the_run_of_the_report() {
     assert!(run["seed"] == failed[0] && run["metrics"]["skipped"] != 0, "{failed}");
 
     let count = failed.as_array().unwrap().len();
-    let sentence = format!("{count} of {} seeds fail", run["further_seeds"]["seeds"]);
+    let sentence = format!("{count} of {} seeds do not pass", run["further_seeds"]["seeds"]);
     assert!(run["problems"].to_string().contains(&sentence), "{}", run["problems"]);
     let page = fs::read_to_string(here.path().join("both/mine/report.html")).unwrap();
     assert!(page.contains(&sentence));
@@ -139,6 +141,22 @@ fn a_seed_without_its_fault_does_not_count() {
 }
 
 #[test]
+fn a_further_seed_whose_limit_cannot_be_checked_does_not_pass() {
+    let here = directory_with(
+        "# On some seeds, the fault outlasts the run.
+        duration = '20s'
+        topic = [{ name = 't', replicas = [[1]] }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', rate = 2 }]
+        fault = [{ at = '1s..16s', do = 'pause', target = 'broker(1)', for = '8s' }]
+        expect.'*' = { write-outage = '< 30s' }",
+    );
+    assert_eq!(said("faultline run mine.toml --no-experiments", &here).0, 0);
+
+    let (code, text) = said("faultline run mine.toml", &here);
+    assert!(code == 1 && text.starts_with("NOT CHECKED"), "{text}");
+}
+
+#[test]
 fn a_wait_that_the_duration_has_cut_short_does_not_pass() {
     let text = "# Writes resume soon.
         duration = '20s'
@@ -168,7 +186,8 @@ fn a_service_has_one_verdict_and_exit_code_0_comes_with_no_broken_limit() {
         let settings = if seed % 2 == 0 { Settings::Textbook } else { Settings::Any };
         let tree = services(settings).new_tree(&mut TestRunner::new(config)).unwrap();
         let mut service = tree.current();
-        service.expect = "'*' = { lost = 0, duplicated = 0, skipped = 0 }".to_owned();
+        service.expect =
+            "'*' = { lost = 0, duplicated = 0, skipped = 0, write-outage = '< 2m' }".to_owned();
         let here = directory_with(&service.text());
 
         let (code, runs) = in_folder("--jobs 1", here.path());
@@ -178,12 +197,16 @@ fn a_service_has_one_verdict_and_exit_code_0_comes_with_no_broken_limit() {
             assert_eq!(runs[0][key], alone[0][key], "service {seed}");
         }
 
-        for key in ["further_seeds", "slow_links"] {
-            let harms = runs[0][key]["harms"].as_array().cloned().unwrap_or_default();
-            let is_limited = |it: &Value| {
-                ["lost", "duplicated", "skipped"].iter().any(|name| it["harm"] == *name)
-            };
-            assert!(code != 0 || !harms.iter().any(is_limited), "service {seed}: {harms:?}");
+        if code == 0 {
+            let seeds = &runs[0]["further_seeds"]["seeds"];
+            let (_, each) = runs_of(&format!("mine.toml --seeds {seeds}"), here.path());
+            assert!(each.iter().all(|run| run["claim"] != "refuted"), "service {seed}");
+
+            let harms = runs[0]["slow_links"]["harms"].as_array().into_iter().flatten();
+            let limited = ["lost", "duplicated", "skipped"];
+            for harm in harms {
+                assert!(limited.iter().all(|name| harm["harm"] != *name), "service {seed}: {harm}");
+            }
         }
     }
 }

@@ -84,6 +84,7 @@ fn the_fix_is_a_volume() {
         ("brokers = 1, combined = true", "[1]", "cluster-metadata-lost"),
         ("controllers = 3, combined = true", "[1, 2, 3]", "cluster-metadata-lost"),
     ] {
+        // After a clean shutdown, a combined node would wait for the others, and hand its data on.
         let cluster = format!("{cluster}, storage = 'ephemeral'");
         let text = scenario(&cluster, replicas, &[at_5s(STOPS[0], "brokers")]);
         let run = run(&text, "");

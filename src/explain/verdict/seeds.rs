@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::conclusion::Facts;
 use crate::harms::rank;
-use crate::{CheckedRun, Conclusion, ExpectationReport, Text, Verdict};
+use crate::{Check, CheckedRun, Conclusion, ExpectationReport, Obstacle, Text, Verdict};
 
 /// The result of one variant on consecutive seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -65,8 +65,8 @@ pub struct HarmOnSeeds {
 }
 
 impl FurtherSeeds {
-    /// Counts one seed. A run without its faults, or with a limit that was not checked, is no sign
-    /// of safety. So it counts only if it fails for another reason.
+    /// Counts one seed. A run whose faults did not come, or came after all work, is no sign of
+    /// safety. So it counts only if it fails for another reason.
     pub fn add(&mut self, run: &CheckedRun) {
         if has_failed(&run.conclusion) {
             self.failed.push(run.seed);
@@ -124,12 +124,17 @@ impl FurtherSeeds {
     }
 }
 
+/// A limit that could not be checked does not pass.
 fn has_failed(conclusion: &Conclusion) -> bool {
+    let mut expectations = conclusion.expectations.iter();
     match conclusion.verdict {
         Verdict::AsExpected => false,
-        Verdict::Unexpected if conclusion.is_as_written => !conclusion.is_only_unchecked,
+        Verdict::Unexpected if conclusion.is_only_unchecked => {
+            let too_late = Check::Unchecked(Obstacle::FaultsTooLate);
+            expectations.any(|it| !it.is_checked() && it.check != too_late)
+        }
+        Verdict::Unexpected if conclusion.is_as_written => true,
         Verdict::Unexpected => {
-            let mut expectations = conclusion.expectations.iter();
             expectations.any(|it| it.has_failed() && !it.is_positive)
                 || conclusion.unexpected_defect().is_some()
         }

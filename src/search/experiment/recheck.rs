@@ -59,11 +59,17 @@ fn recheck(own: Source<'_>, report: &mut CheckedRun, workers: &Workers) -> Optio
     let must_pass = report.experiment.as_ref()?.goal.must_pass;
     let fix = report.fix.as_mut().filter(|fix| must_pass && fix.kind != FixKind::Closest)?;
 
+    // The options were found for the copy on slow links, and the user's file may refuse them.
     let (own, own_text) = own;
-    let (text, changed) = match &fix.set {
-        Some(set) => with_overrides(own, own_text, set).ok()?,
-        None => (fix.scenario.clone(), parse(&own.name, &own.file, &fix.scenario).ok()?),
-    };
+    let with_options = fix.set.as_ref().and_then(|set| with_overrides(own, own_text, set).ok());
+    let (text, changed) = with_options.unwrap_or_else(|| {
+        fix.set = None;
+        if report.saved_as.is_some() {
+            fix.caveats.push("only-on-slow-links");
+        }
+        let edited = parse(&own.name, &own.file, &fix.scenario).expect("its trials have run");
+        (fix.scenario.clone(), edited)
+    });
 
     // The copy on slow links has no axes. A change may have replaced the value of one.
     let shared = |index: &usize| {
@@ -72,11 +78,13 @@ fn recheck(own: Source<'_>, report: &mut CheckedRun, workers: &Workers) -> Optio
     };
     let mut labels = changed.variants.iter().map(|variant| Some(variant.label()));
     let named = labels.position(|label| label == fix.variant);
-    let variant = named.or((0..changed.variants.len()).rev().max_by_key(shared))?;
+    let nearest = (0..changed.variants.len()).rev().max_by_key(shared);
+    let variant = named.or(nearest).expect("a scenario has a variant");
     if changed.variants.len() > 1 {
         fix.variant = Some(changed.variants[variant].label());
     }
 
+    // There is no run after Ctrl-C.
     let run = workers.run_seeds(&with_only(&changed, variant), [changed.seed]).pop()?;
     if run.conclusion.verdict != Verdict::AsExpected {
         return Some(FailingSeed { run, on_slow_links: None });

@@ -83,9 +83,9 @@ pub fn try_seeds(
         let (own_links, own_failure) = player.own_links(scenario, variant, run);
 
         let is_rare = own_links.failed.len() as u64 * RARE < own_links.seeds;
-        let slow_failure = slow_failure.flatten();
+        let failures = own_failure.into_iter().chain(slow_failure.flatten());
         let failure =
-            if is_rare { slow_failure.or(own_failure) } else { own_failure.or(slow_failure) };
+            failures.max_by_key(|it| (gravity(&it.run), it.on_slow_links.is_some() == is_rare));
         all.push(Seeds { variant, own_links, slow_links, failure });
     }
     all
@@ -146,9 +146,10 @@ impl Player<'_> {
         let is_on_copy = is_large && !Reduction::all_of(&scenario.variants[variant]).is_empty();
         let (mut slow, set) = slowed(scenario, variant, is_on_copy)?;
 
-        // Nobody knows what a run of the copy costs, so the first one is always played.
+        // The first seed is played whatever it costs, so that no file passes by being large.
         let seeds = (0..SLOW_SEEDS_MAX).map(|nth| own.seed.wrapping_add(nth)).collect();
-        let runs = self.play(&slow, seeds, if is_on_copy { 1 } else { cost(own) }, reserved);
+        let mut runs = self.play(&slow, seeds, 1, reserved);
+        runs.retain(counts_on_slow_links);
 
         let mut found = FurtherSeeds::default();
         let failure = count(runs, &mut found);
@@ -210,7 +211,25 @@ fn count(mut runs: Vec<CheckedRun>, found: &mut FurtherSeeds) -> Option<CheckedR
     }
 
     runs.retain(|run| found.failed.contains(&run.seed));
-    runs.into_iter().rev().max_by_key(|run| run.conclusion.verdict)
+    runs.into_iter().rev().max_by_key(gravity)
+}
+
+/// A broken limit comes before one that could not be checked.
+fn gravity(run: &CheckedRun) -> (Verdict, bool) {
+    (run.conclusion.verdict, !run.conclusion.is_only_unchecked)
+}
+
+/// Slow links can keep clients from finishing their work, which says nothing about the file. So a
+/// run that fails counts only for harm to records, or for a bug.
+fn counts_on_slow_links(run: &CheckedRun) -> bool {
+    let conclusion = &run.conclusion;
+    let harms_records = |it: &ExpectationReport| {
+        it.has_failed() && it.metric.is_none_or(|metric| metric.is_harm_to_records())
+    };
+
+    matches!(conclusion.verdict, Verdict::AsExpected | Verdict::Panicked)
+        || conclusion.expectations.iter().any(harms_records)
+        || conclusion.unexpected_defect().is_some_and(|defect| defect.ruling.is_bug())
 }
 
 /// One variant on slow links, as its saved file would give it, and the arguments of `--set` for

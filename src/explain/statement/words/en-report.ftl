@@ -95,8 +95,8 @@ advice-on-unchecked = {$is_late ->
 problem-failed = expected {$claim}, but the run has {$found}
 problem-unchecked = {$claim} was not checked, because {$reason}
 problem-seeds = {$failed} of {$tried} seeds {$failed ->
-    [1] fails, which is this one
-   *[other] fail, and this is the first of them
+    [1] does not pass, which is this one
+   *[other] do not pass, and this is one of them
     }
 problem-slow-links = this run has slow links ({$latency}){$is_on_copy ->
     [true] {" "}and a thinner load

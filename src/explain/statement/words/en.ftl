@@ -812,6 +812,7 @@ caveats =
     .no-such-setting = Real Kafka has no such setting.
     .fails-on-further-seed = It fails on a seed that `faultline run` plays.
     .fails-on-slow-links = It fails on the slow links that `faultline run` plays.
+    .only-on-slow-links = It was tried only on the copy with slow links, which lacks your limits on waits. Make the same edit in your file, and run that.
     .any-rack = It also passes if the fault hits another rack.
     .new-group = A new group has no committed offsets, so copy them before its members start.
     .wait-for-reassignment = Begin the work only when the reassignment has ended.

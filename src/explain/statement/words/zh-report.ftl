@@ -94,7 +94,7 @@ advice-on-unchecked = {$is_late ->
     }
 problem-failed = 预期 {$claim}，实际为 {$found}
 problem-unchecked = 预期 {$claim} 无法检查，因为{$reason}
-problem-seeds = {$tried} 个种子中有 {$failed} 个失败，这是其中第一个
+problem-seeds = {$tried} 个种子中有 {$failed} 个未通过，这是其中之一
 problem-slow-links = 本次运行使用慢速链路（`{$latency}`）{$is_on_copy ->
     [true] 和较小的负载
    *[false] {""}

@@ -742,6 +742,7 @@ caveats =
     .no-such-setting = 真实的 Kafka 没有这个配置。
     .fails-on-further-seed = 在 `faultline run` 会运行的某个种子下，它仍然失败。
     .fails-on-slow-links = 在 `faultline run` 会运行的慢速链路上，它仍然失败。
+    .only-on-slow-links = 它只在慢速链路的副本上试过，而副本没有你对等待时间的限制。请在你的文件中做同样的修改，再运行一次。
     .any-rack = 故障发生在其他机架时，它也能通过。
     .new-group = 新的消费组没有已提交的 offset，启动成员之前要先复制过去。
     .wait-for-reassignment = 等副本迁移完成后再开始操作。
