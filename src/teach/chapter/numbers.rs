@@ -160,7 +160,7 @@ impl Fates {
                     }
                 }
             }
-            Change::Gone(broker, from, to, _) => {
+            Change::Gone(broker, from, to, ..) => {
                 let log = logs.entry(*broker).or_default();
                 log.retain(|offset, _| !(from..to).contains(&offset));
             }
@@ -178,7 +178,7 @@ impl Fates {
         let mut running = logs.clone();
         for (_, change) in changes {
             match change {
-                Change::Gone(broker, from, to, Removal::PowerLoss) => {
+                Change::Gone(broker, from, to, Removal::PowerLoss, _) => {
                     let values = logs[broker].range(from..to).map(|(_, value)| value);
                     self.wiped.entry(*broker).or_default().extend(values);
                 }

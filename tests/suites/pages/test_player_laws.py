@@ -7,11 +7,20 @@ import tomllib
 from collections import defaultdict
 
 import pytest
+from playwright.sync_api import expect
 
 from program import LESSONS, ROOT, faultline
 from views import visit
 
 SCENARIOS = 30
+
+# The label of each metric's row in the chart.
+CHART_ROWS = {
+    "lost": "Lost",
+    "skipped": "Skipped",
+    "duplicated": "Written twice",
+    "reprocessed": "Processed twice",
+}
 
 # Moves the slider through every position of the open run, and notes what a reader sees there.
 READ_POSITIONS = """player => {
@@ -234,8 +243,8 @@ def check_chart(page, run):
     texts = page.locator("#incident svg:visible text").all_text_contents()
     chart = "|".join(text.strip() for text in texts)
 
-    for harm in ["lost", "skipped", "duplicated", "reprocessed"]:
-        counts = re.findall(rf"\|{harm.capitalize()}\|(\d+) records?", chart)
+    for harm, label in CHART_ROWS.items():
+        counts = re.findall(rf"\|{label}\|(\d+) records?", chart)
         assert [int(count) for count in counts] == ([metrics[harm]] if metrics[harm] else []), chart
 
     outages = re.findall(r"\|Write outage\|(?:topic orders\|)?(\d+\.\d) s \(", chart)
@@ -251,7 +260,11 @@ def check_totals(page, run, partitions):
     counts = {int(total) for total in totals}
 
     lost = run["metrics"]["lost"]
-    assert bool(counts) == bool(lost), counts
+    headline = re.findall(r"(\d+) of \d+ \w+ records? \w+ lost", page.locator("h1").inner_text())
+    assert headline == ([str(lost)] if lost else [])
+
+    # The explanation of a single record needs no total.
+    assert bool(counts) == (lost > 1), counts
     assert all(count == lost if partitions == 1 else count <= lost for count in counts), counts
 
 
@@ -298,3 +311,50 @@ def test_an_explanation_of_a_part_of_a_loss_names_the_whole(page, player, loss_r
 
     player.go_to_end()
     assert "200" in player.records("Producer", ".lost"), "it never reaches a log"
+
+
+def test_a_group_of_two_topics_says_that_only_one_is_shown(page, player, tmp_path):
+    scenario = tmp_path / "audit.toml"
+    scenario.write_text("""# Billing reads one topic, and audit reads two.
+        topic = [
+            { name = "orders", replication-factor = 3 },
+            { name = "refunds", replication-factor = 3 },
+        ]
+        workload = [
+            { kind = "produce", topic = "orders", acks = 1, records = 100, rate = 10 },
+            { kind = "produce", topic = "refunds", acks = "all", records = 100, rate = 10 },
+            { kind = "consume", topic = "orders", group = "billing" },
+            { kind = "consume", topic = ["orders", "refunds"], group = "audit", clients = 2 },
+        ]
+
+        [[fault]]
+        at = "5s"
+        do = "crash"
+        target = "client(consumer-2)"
+        for = "1s"
+
+        # The player shows the topic that loses records.
+        [[fault]]
+        at = "7s"
+        do = "delay"
+        from = "follower(orders-0)"
+        to = "leader(orders-0)"
+        by = "2s"
+        for = "2s"
+
+        [[fault]]
+        at = "8s"
+        do = "power-loss"
+        target = "leader(orders-0)"
+        for = "20s"
+    """)
+    runs_of(scenario, tmp_path / "report")
+    visit(page, (tmp_path / "report/report.html").as_uri())
+
+    expect(page.locator(".group h3")).to_have_text(
+        ["Consumer group billing", "Consumer group audit: reads 2 topics, and only orders is shown"]
+    )
+    texts = " ".join(position["text"] for position in player.root.evaluate(READ_POSITIONS))
+    assert "consumer-2 owns no partition of topic orders now" in texts
+    assert re.search(r"In topic orders, consumer-\d \(group audit\) now owns orders-0", texts)
+    expect(page.locator(".group .idle").last).to_contain_text("has none of these")

@@ -157,6 +157,28 @@ def test_a_phone_shows_the_hint_with_its_records(page, playground):
         assert 0 <= box(part).top < box(part).bottom <= box(page.locator(".deck")).top
 
 
+@pytest.mark.parametrize(
+    ("records", "rate", "seconds", "rest"),
+    [
+        (20, 20, 0.8, ""),
+        (100, 20, 2.3, " and some earlier records"),
+        (100, 4, 7, " and some later records"),
+        (100, 20, 4, " and some earlier and later records"),
+    ],
+)
+def test_a_caption_does_not_end_a_loss_at_the_edge(playground, records, rate, seconds, rest):
+    """The picture has the 20 offsets around the log's end at 2 s. The leader has flushed none."""
+    scenario = f"""# A power loss empties the leader's log.
+        topic = [{{ name = "orders", replication-factor = 3 }}]
+        workload = [{{ kind = "produce", topic = "orders", records = {records}, rate = {rate} }}]
+    """
+    playground.open(seconds=2)
+    playground.write(scenario + power_loss(seconds, 1))
+    playground.go(seconds)
+
+    expect(playground.text).to_contain_text(re.compile(rf"not have records \d+–\d+{rest} any more"))
+
+
 def test_a_new_group_reads_every_record(page, playground):
     playground.open(seconds=5)
     page.locator("[name=consume]").click()
@@ -175,8 +197,9 @@ def test_the_playground_speaks_chinese(page, playground):
     expect(playground.broker(1)).to_contain_text("断电", use_inner_text=True)
 
     shown = " ".join(page.locator(".top, .map, .act, .title, .buttons, .deck").all_inner_texts())
-    terms = {"Kafka", "Broker", "Leader", "Follower", "Controller", "epoch", "playground", "toml"}
-    assert set(re.findall("[A-Za-z]+", shown)) <= terms
+    terms = {"Kafka", "Broker", "Leader", "Follower", "Controller", "Topic", "epoch"}
+    names = {"playground", "toml", "orders"}
+    assert set(re.findall("[A-Za-z]+", shown)) <= terms | names
 
 
 def test_a_machine_is_selected_by_keyboard(page, playground):

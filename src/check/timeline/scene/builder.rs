@@ -1,6 +1,7 @@
 //! Turns the events of a run into the changes of a scene.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent,
@@ -12,9 +13,9 @@ use faultline_world::Time;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{Cast, Change, Eligibility, Reader, Scene, Source, Values, values};
+use super::{Beyond, Cast, Change, Eligibility, Reader, Scene, Source, Values, values};
 use crate::Moment;
-use crate::logs::{self, Holdings, last_removal};
+use crate::logs::{self, Holdings, Removal, last_removal};
 
 /// A run with more changes than this drops role changes that follow each other too fast for the
 /// page to show.
@@ -341,13 +342,20 @@ impl<'a> SceneBuilder<'a> {
                 for copy in holdings.iter().filter(|copy| copy.lost != Some(copy.gained)) {
                     all.push((copy.gained, Change::Has(copy.broker, offset, epoch, vec![value])));
                     if let (Some(lost), Some(how)) = (copy.lost, copy.how) {
-                        all.push((lost, Change::Gone(copy.broker, offset, offset + 1, how)));
+                        let gone =
+                            Change::Gone(copy.broker, offset, offset + 1, how, Beyond::Neither);
+                        all.push((lost, gone));
                     }
                 }
             }
         }
         all.sort_by_key(|(at, change)| (*at, matches!(change, Change::Has(..))));
         all.dedup_by(|(at, next), (since, joined)| at == since && joined.absorb(next));
+        for (at, change) in &mut all {
+            if let Change::Gone(broker, from, to, how, beyond) = change {
+                *beyond = self.beyond(*at, *broker, *from..*to, *how);
+            }
+        }
 
         let mut copies: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for (&(offset, epoch), &value) in &places {
@@ -372,6 +380,23 @@ impl<'a> SceneBuilder<'a> {
         all
     }
 
+    /// Whether a broker lost the records outside the scene that border on the `removed` ones too.
+    fn beyond(&self, at: Moment, broker: BrokerId, removed: Range<Offset>, how: Removal) -> Beyond {
+        let is_removed = |offset: Offset| {
+            let mut copies = self.holdings.at(offset).flat_map(|(_, copies)| copies);
+            copies.any(|it| it.broker == broker && it.lost == Some(at) && it.how == Some(how))
+        };
+        let has_earlier = removed.start == self.from && is_removed(Offset(self.from.0 - 1));
+        let has_later = removed.end == self.to && is_removed(self.to);
+
+        match (has_earlier, has_later) {
+            (false, false) => Beyond::Neither,
+            (true, false) => Beyond::Earlier,
+            (false, true) => Beyond::Later,
+            (true, true) => Beyond::Both,
+        }
+    }
+
     pub(super) fn record_copies(&mut self, at: Time, change: Change) {
         let first = self.from;
         let slots = |from: Offset, to: Offset| (from - first) as usize..(to - first) as usize;
@@ -379,7 +404,7 @@ impl<'a> SceneBuilder<'a> {
             Change::Has(broker, from, epoch, ref values) => {
                 self.shown(broker).epochs[slots(from, from + values.len() as i64)].fill(Some(epoch))
             }
-            Change::Gone(broker, from, to, _) => {
+            Change::Gone(broker, from, to, ..) => {
                 self.shown(broker).epochs[slots(from, to)].fill(None)
             }
             _ => {}

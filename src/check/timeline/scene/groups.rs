@@ -35,6 +35,8 @@ pub struct GroupView {
     pub partitions: Vec<PartitionView>,
     /// The number of the topic's partitions that are not shown.
     pub hidden: usize,
+    /// The number of other topics that the group reads. The view has none of their partitions.
+    pub other_topics: usize,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -112,6 +114,13 @@ impl Timeline {
         all.sorted_by_key(|it| *it != own).take(PARTITIONS_MAX).map(|it| it.name).collect()
     }
 
+    fn count_other_topics(&self, group: Name, own: TopicPartition) -> usize {
+        let topics = self.leaderships().iter().map(|it| it.partition.topic.as_str());
+        let is_read = |topic: &str| self.groups.of_topic(topic).any(|(name, ..)| name == group);
+        let others = topics.filter(|topic| *topic != own.topic.as_str());
+        others.sorted().dedup().filter(|topic| is_read(topic)).count()
+    }
+
     fn partitions_like(&self, own: TopicPartition) -> Vec<TopicPartition> {
         let all =
             self.leaderships().iter().map(|it| it.partition).filter(|it| it.topic == own.topic);
@@ -142,6 +151,7 @@ impl Scene {
                 members: members.into_iter().map(|it| (it, Track::default())).collect(),
                 partitions: partitions.map(|it| PartitionView::new(it.name)).collect(),
                 hidden: all.len() - shown.len(),
+                other_topics: timeline.count_other_topics(name, own),
             };
 
             let mut moves = Vec::new();

@@ -128,7 +128,7 @@ pub enum Change {
     /// value is -1.
     Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),
     /// The broker's log no longer has the records from the first offset up to the second.
-    Gone(BrokerId, Offset, Offset, Removal),
+    Gone(BrokerId, Offset, Offset, Removal, Beyond),
     /// No broker has the record any more.
     Lost(u64, Removal),
     /// A lost record was written again.
@@ -202,6 +202,16 @@ pub enum Eligibility {
     WasBehind,
 }
 
+/// The sides on which a removal continues beyond the offsets of the scene.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Beyond {
+    Neither,
+    Earlier,
+    Later,
+    Both,
+}
+
 impl Change {
     /// The index of the reader whose change it is.
     fn reader_mut(&mut self) -> Option<&mut usize> {
@@ -221,7 +231,7 @@ impl Change {
             {
                 values.extend(more)
             }
-            (Change::Gone(broker, _, to, how), Change::Gone(of, from, until, why))
+            (Change::Gone(broker, _, to, how, _), Change::Gone(of, from, until, why, _))
                 if (*broker, *to, *how) == (*of, *from, *why) =>
             {
                 *to = *until

@@ -48,7 +48,7 @@ fn the_last_moment_is_what_the_run_ended_with() {
                 Change::Has(broker, from, _, values) => {
                     logs.entry(*broker).or_default().extend((from.0..).zip(values.iter().copied()));
                 }
-                Change::Gone(broker, from, to, _) => {
+                Change::Gone(broker, from, to, ..) => {
                     logs.entry(*broker)
                         .or_default()
                         .retain(|offset, _| !(from.0..to.0).contains(offset));

@@ -17,12 +17,13 @@ import { embedded } from '../../script/dom.js';
  *
  * @typedef {'divergingEpoch' | 'outOfRange' | 'highWatermark' | 'powerLoss' | 'flushedAndLost' | 'restart'
  *   | 'diskReplaced' | 'expired' | 'compacted' | 'topicDeleted'} Removal Also the key of its text in the files of words.
+ * @typedef {'neither' | 'earlier' | 'later' | 'both'} Beyond The sides on which a removal continues outside the scene.
  *
  * @typedef {{ at: number } & (
  *   | { kind: 'sent' | 'acked' | 'noack' | 'back' | 'unwritten', value: number }
  *   | { kind: 'failed' | 'unknown', value: number, error: string }
  *   | { kind: 'has', broker: number, offset: number, epoch: number, values: number[] }
- *   | { kind: 'gone', broker: number, from: number, to: number, removal: Removal }
+ *   | { kind: 'gone', broker: number, from: number, to: number, removal: Removal, beyond: Beyond }
  *   | { kind: 'lost', value: number, removal: Removal }
  *   | { kind: 'hw' | 'disk', broker: number, offset: number }
  *   | { kind: 'roles', leader: number, epoch: number, isr: number[], elr: number[] }
@@ -86,6 +87,7 @@ import { embedded } from '../../script/dom.js';
  * @property {[name: string, runs: Track<boolean>][]} members
  * @property {PartitionView[]} partitions
  * @property {number} hidden
+ * @property {number} other_topics
  */
 
 /**
@@ -143,7 +145,7 @@ const FIELDS = {
   failed: ['value', 'error'],
   unknown: ['value', 'error'],
   has: ['broker', 'offset', 'epoch', 'values'],
-  gone: ['broker', 'from', 'to', 'removal'],
+  gone: ['broker', 'from', 'to', 'removal', 'beyond'],
   lost: ['value', 'removal'],
   back: ['value'],
   unwritten: ['value'],

@@ -1,6 +1,6 @@
 // Draws the views of ../../../../check/timeline/scene/groups.rs: who owns each partition, and how far its group has got there.
 import { make } from '../../script/dom.js';
-import { valueAt } from './map.js';
+import { topicOf, valueAt } from './map.js';
 import { colourOf } from './terms.js';
 import { $, view } from './view.js';
 import { t } from './words.js';
@@ -28,8 +28,9 @@ function chip(group, member) {
 
 /** @param {GroupView} group */
 function drawGroup(group) {
-  const { name, is_shared, partitions, hidden } = group;
+  const { name, is_shared, partitions, hidden, other_topics } = group;
   const title = make('h3', '', t(is_shared ? 'gShare' : 'gGroup', name));
+  if (other_topics) title.append(t('gTopic', topicOf(view.run), other_topics + 1));
   if (hidden) title.append(` ${t('gPart', partitions.length, partitions.length + hidden)}`);
   const largest = Math.max(1, ...partitions.flatMap(({ end, committed }) => [...end, ...committed].map(([, offset]) => offset)));
   const element = make('section', 'group');
@@ -45,7 +46,7 @@ function drawIdle(group) {
 
   const list = make('p', 'idle');
   for (const { member, isRunning } of idle.slice(0, IDLE_MAX)) {
-    const state = isRunning ? (group.hidden ? 'gElsewhere' : 'gIdle') : 'stopped';
+    const state = isRunning ? (group.hidden || group.other_topics ? 'gElsewhere' : 'gIdle') : 'stopped';
     const item = list.appendChild(make('span', isRunning ? '' : 'warn'));
     item.append(chip(group, member), ` ${t(state)}`);
   }

@@ -153,9 +153,13 @@ function noteOf(node, state) {
   return assignmentOf(node) ?? node.note ?? (data.lesson ? '' : (affiliations(view.run).get(node.name) ?? ''));
 }
 
+/** @param {Run} run */
+export const topicOf = ({ partition }) => partition.replace(/-\d+$/, '');
+
 /** The group or the topic of each client that has to do with the run's records. @param {Run} run */
-export function affiliations({ partition, map, groups = [] }) {
-  const topic = t('topic', partition.replace(/-\d+$/, ''));
+export function affiliations(run) {
+  const { map, groups = [] } = run;
+  const topic = t('topic', topicOf(run));
   /** @type {Map<string, string>} */
   const all = new Map();
   for (const { kind, name, note, slots } of map.nodes) {
@@ -169,7 +173,7 @@ export function affiliations({ partition, map, groups = [] }) {
 /** In a lesson about one group, a member has its partitions in place of the group's name. @param {MapNode} node */
 function assignmentOf({ name }) {
   const { groups } = view.run;
-  if (!data.lesson || groups?.length !== 1 || groups[0].hidden) return undefined;
+  if (!data.lesson || groups?.length !== 1 || groups[0].hidden || groups[0].other_topics) return undefined;
   const { members, partitions } = groups[0];
   const member = members.findIndex(([machine]) => machine === name);
   if (member < 0) return undefined;

@@ -1,7 +1,7 @@
 // Sentences about changes. They describe the life of a record, and the frames that have no written text.
 import { data } from './data.js';
 import { isDeletion } from './data.js';
-import { affiliations } from './map.js';
+import { affiliations, topicOf } from './map.js';
 import { position, range } from './run.js';
 import { apply, stateAt } from './state.js';
 import { localized, recordName, t } from './words.js';
@@ -11,6 +11,8 @@ import { localized, recordName, t } from './words.js';
 
 // These changes follow from others, so a caption has them only if nothing else happened.
 const MINOR = ['hw', 'disk', 'leads', 'follows', 'stable'];
+// The first and the last record in the picture need not be those of a removal.
+const GONE = { neither: 'gone', earlier: 'goneEarlier', later: 'goneLater', both: 'goneBoth' };
 
 /** @param {Run} run @param {number} frame */
 export function caption(run, frame) {
@@ -90,7 +92,7 @@ export function sentence(run, change, state) {
     case 'gone': {
       const { log } = state.brokers[change.broker];
       const values = range(change.from, change.to).map(offset => log.get(offset)?.value ?? -1);
-      return t('gone', change.broker, records(values), t(change.removal));
+      return t(GONE[change.beyond], change.broker, records(values), t(change.removal));
     }
     case 'roles': {
       const { leader, epoch, isr } = change;
@@ -108,8 +110,12 @@ export function sentence(run, change, state) {
     case 'elected':
     case 'deposed':
       return t(change.kind, change.machine);
-    case 'owns':
-      return t(change.partitions.length ? 'owns' : 'ownsNothing', change.machine, change.partitions.join(', '));
+    case 'owns': {
+      const { machine, partitions } = change;
+      const group = run.groups?.find(({ members }) => members.some(([name]) => name === machine));
+      if (group?.other_topics) return t(partitions.length ? 'ownsOfTopic' : 'ownsNothingOfTopic', machine, partitions.join(', '), topicOf(run));
+      return t(partitions.length ? 'owns' : 'ownsNothing', machine, partitions.join(', '));
+    }
     case 'failedover':
       return t('failedover');
     case 'readthere':

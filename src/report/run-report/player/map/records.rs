@@ -53,7 +53,7 @@ impl<'a> Builder<'a> {
                     self.append(broker, slot, *value);
                 }
             }
-            Change::Gone(broker, from, to, _) => self.remove(broker, from, to),
+            Change::Gone(broker, from, to, ..) => self.remove(broker, from, to),
             Change::Read(reader, first, ref values) => {
                 let reader = &self.scene.readers[reader];
                 for (offset, value) in (first.0..).zip(values) {
