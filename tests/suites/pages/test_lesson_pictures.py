@@ -216,3 +216,27 @@ def test_the_handle_keeps_its_height_during_a_drag(page, course, screen, languag
         moves[chapter] = round(max(heights) - min(heights))
 
     assert max(moves.values()) <= 1, moves
+
+
+@pytest.mark.parametrize("screen", [SMALL_PHONE, LAPTOP])
+@pytest.mark.parametrize("language", ["en", "zh"])
+def test_the_handle_never_covers_a_heading_of_the_chart(page, course, screen, language):
+    read_overlaps = """input => {
+        const box = selector => document.querySelector(selector).getBoundingClientRect();
+        const overlap = () => Math.max(
+            box('.heads span:first-child').right - box('.handle span').left,
+            box('.handle span').right - box('.heads span:last-child').left,
+        );
+        return [overlap(), ...[input.max, 0].map(position => {
+            input.value = position;
+            input.dispatchEvent(new Event('input'));
+            return overlap();
+        })];
+    }"""
+
+    overlaps = {}
+    for chapter in range(1, len(CHAPTERS) + 1):
+        visit(page, f"{course}?lang={language}#{chapter}/1", **screen)
+        overlaps[chapter] = round(max(page.locator(".rail input").evaluate(read_overlaps)))
+
+    assert max(overlaps.values()) <= 0, overlaps

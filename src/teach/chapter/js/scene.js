@@ -85,7 +85,8 @@ function lineRow(run) {
 
 /** The records at the end of the run, in the order in which they were sent. @param {Position | null} run */
 function laterRow(run) {
-  const lane = make('div', 'lane');
+  const mayRepeat = reader.stage.positions.some(({ repeated }) => repeated);
+  const lane = make('div', mayRepeat ? 'lane may-repeat' : 'lane');
   for (const [value, times] of run?.later ?? []) {
     const cell = lane.appendChild(make('span', times ? 'c e0' : 'c hole', recordName(value)));
     if (!times) cell.title = word('missing', recordName(value));

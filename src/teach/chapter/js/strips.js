@@ -38,7 +38,7 @@ export function drawStrips() {
   const handle = find('.handle', HTMLElement);
   const label = is_time ? word('seconds', labels[position]) : handleText();
   const isFresh = is_time ? !hasMoved : position === 0 && !isSolved(stage);
-  handle.style.left = `${(100 * (position + 0.5)) / labels.length}%`;
+  handle.style.setProperty('--along', String((position + 0.5) / labels.length));
   handle.classList.toggle('plug', is_time && is_power_loss);
   handle.classList.toggle('fresh', isFresh);
   find('span', HTMLElement, handle).textContent = isFresh ? word('drag') : label;
