@@ -85,7 +85,7 @@ def test_a_link_within_a_report_keeps_the_language(page, player, loss_report, an
     expect_language(page, "zh")
 
 
-@pytest.mark.parametrize("link", ["#start li:nth-child(2) a", ".chart svg a"])
+@pytest.mark.parametrize("link", ["#start li:nth-child(2) a", "#kafka li a"])
 def test_an_english_index_passes_the_language_on(page, player, loss_report, any_browser, link):
     visit(page, loss_report)
     player.language_button.first.click()

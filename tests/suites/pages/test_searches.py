@@ -15,7 +15,7 @@ from views import visit
 ORDERS = """# No order is lost while one machine fails.
 topic = [{ name = "orders", replication-factor = 3, config = { "min.insync.replicas" = 2 } }]
 workload = [{ kind = "produce", topic = "orders", acks = 1, records = 200, rate = 20 }]
-tolerate = { machines = 1, kinds = ["crash", "power-loss", "stop", "cut"] }
+tolerate = { machines = 1, kinds = ["crash", "power-loss", "stop", "isolate"] }
 expect."*" = { lost = 0, write-outage = "< 5s" }
 """
 

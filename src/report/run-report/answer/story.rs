@@ -110,7 +110,10 @@ impl super::Answer {
 
         let mut whys = Vec::from_iter(why_not(run, leading, all, language));
         if let Some(why) = story.why {
-            whys.extend(whys_by_mode(run, &about, language).unwrap_or(vec![why]));
+            match whys_by_mode(run, &about, language) {
+                Some(parts) => whys.extend(parts),
+                None => whys.push(with_whole_harm(why, run, language)),
+            }
         }
 
         let mut whys = whys.into_iter().chain(story.further_whys);
@@ -142,6 +145,16 @@ fn whys_by_mode(run: &CheckedRun, qualifiers: &[String], language: Language) -> 
         }
     }
     Some(whys)
+}
+
+/// Adds the number of harmed records and the first of them, if the Why is about only a part.
+#[cfg(not(target_family = "wasm"))]
+fn with_whole_harm(why: Why, run: &CheckedRun, language: Language) -> Why {
+    let whole = run.first_explanation().and_then(|it| Worded::new(it, language).same_harm());
+    match whole {
+        Some(whole) => Why { text: language.paragraph([why.text, whole]), ..why },
+        None => why,
+    }
 }
 
 /// Says that a run is free of the harm and of the failure mode of the `leading` one, if it is.

@@ -6,7 +6,6 @@
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::io;
-use std::ops::Range;
 use std::rc::Rc;
 
 use faultline_scenario::escape::{printable, xml};
@@ -43,8 +42,6 @@ pub struct Picture {
     pub title: String,
     pub(super) width: i32,
     pub(super) height: i32,
-    /// The horizontal bands that lead to other pages.
-    pub(super) links: Vec<(Range<i32>, String)>,
     pub(super) shapes: Vec<(Shape, RGBAColor)>,
 }
 
@@ -110,8 +107,7 @@ impl Picture {
         // element.
         let (_, body) = drawn.split_once('\n').expect("the root has its own line");
         let body = DEFAULTS.iter().fold(body.to_owned(), |body, it| body.replace(it, ""));
-        let body =
-            self.with_text_lengths(&body).replace("</svg>", &(self.link_elements() + "</svg>"));
+        let body = self.with_text_lengths(&body);
 
         let Picture { width, height, .. } = self;
         let title = self.escaped_title();
@@ -144,21 +140,6 @@ impl Picture {
             }
         }
         fitted
-    }
-
-    /// An invisible rectangle over each band that leads to another page.
-    fn link_elements(&self) -> String {
-        let mut elements = String::new();
-        for (band, target) in &self.links {
-            let area = format!(
-                "<rect y=\"{}\" width=\"100%\" height=\"{}\" opacity=\"0\"/>",
-                band.start,
-                band.len()
-            );
-            let target = xml(target);
-            elements += &format!("<a href=\"{target}\" aria-label=\"{target}\">{area}</a>\n");
-        }
-        elements
     }
 
     fn play(&self, backend: &mut SVGBackend<'_>) -> Drawn<io::Error> {

@@ -138,8 +138,6 @@ pub struct Sheet {
     /// The top of the free space.
     pub y: i32,
     width: i32,
-    /// See [`Picture::links`].
-    pub links: Vec<(Range<i32>, String)>,
 }
 
 fn drawn<T>(result: Result<T, DrawingAreaErrorKind<Infallible>>) -> T {
@@ -165,7 +163,7 @@ impl Sheet {
     pub fn blank(width: i32, title: &str) -> Sheet {
         let recorder = Recorder::default();
         let root = recorder.clone().into_drawing_area();
-        Sheet { title: title.to_owned(), root, recorder, y: 0, width, links: Vec::new() }
+        Sheet { title: title.to_owned(), root, recorder, y: 0, width }
     }
 
     pub fn finish(self) -> Picture {
@@ -173,7 +171,6 @@ impl Sheet {
             title: self.title,
             width: self.width,
             height: self.y + 12,
-            links: self.links,
             shapes: self.recorder.0.take(),
         }
     }
