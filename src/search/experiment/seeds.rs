@@ -7,7 +7,9 @@ use faultline_fuzz::conditions::{limits_harm, with_slow_links};
 use faultline_fuzz::single;
 use faultline_scenario::hardware::format_latency;
 use faultline_scenario::{Reduction, Scenario, parse, render, with_overrides};
-use faultline_verdict::{CheckedRun, ExpectationReport, FurtherSeeds, Harm, SlowLinks, Verdict};
+use faultline_verdict::{
+    CheckedRun, ExpectationReport, FurtherSeeds, Harm, Metric, SlowLinks, Verdict,
+};
 use toml_edit::DocumentMut;
 
 use crate::lab::{Workers, cost};
@@ -95,9 +97,12 @@ pub fn try_seeds(
 /// about other seeds.
 fn may_have_been_lucky(run: &CheckedRun) -> bool {
     let expectations = &run.conclusion.expectations;
+    let demands_doubt =
+        |it: &ExpectationReport| it.is_positive && it.metric == Some(Metric::Unknown);
+
     run.conclusion.verdict == Verdict::AsExpected
         && !expectations.is_empty()
-        && !expectations.iter().any(ExpectationReport::demands_harm)
+        && !expectations.iter().any(|it| it.demands_harm() || demands_doubt(it))
 }
 
 /// Whether a file says how fast its links are, even if that is the default.
@@ -219,8 +224,8 @@ fn gravity(run: &CheckedRun) -> (Verdict, bool) {
     (run.conclusion.verdict, !run.conclusion.is_only_unchecked)
 }
 
-/// Slow links can keep clients from finishing their work, which says nothing about the file. So a
-/// run that fails counts only for harm to records, or for a bug.
+/// Slow links can keep clients from finishing their work, or a fault from taking effect. That says
+/// nothing about the file, so a run that fails counts only for harm to records, or for a bug.
 fn counts_on_slow_links(run: &CheckedRun) -> bool {
     let conclusion = &run.conclusion;
     let harms_records = |it: &ExpectationReport| {
@@ -228,7 +233,7 @@ fn counts_on_slow_links(run: &CheckedRun) -> bool {
     };
 
     matches!(conclusion.verdict, Verdict::AsExpected | Verdict::Panicked)
-        || conclusion.expectations.iter().any(harms_records)
+        || (conclusion.is_as_written && conclusion.expectations.iter().any(harms_records))
         || conclusion.unexpected_defect().is_some_and(|defect| defect.ruling.is_bug())
 }
 
