@@ -67,6 +67,19 @@ fn a_failure_on_slow_links_has_a_file_a_page_and_a_fix_that_passes() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_fix_for_the_own_links_also_gets_what_slow_links_need() {
+    let text = ON_SLOW_LINKS.replace("crash\"", "power-loss\"");
+    let here = directory_with(&text.replace("leader(orders-0)", "brokers"));
+    let (code, runs) = runs_of("mine.toml", here.path());
+
+    let fix = &runs[0]["fixes"][0];
+    assert_eq!((code, &runs[0]["saved_as"], &fix["kind"]), (1, &Value::Null, &json!("fix")));
+    assert_eq!(fix["set"], json!(["flush.messages=1", "acks=all"]));
+    assert_eq!(in_folder("--set flush.messages=1 --set acks=all", here.path()).0, 0);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_fix_that_breaks_a_limit_on_the_own_links_is_only_the_closest() {
     let here = directory_with(include_str!("../fixtures/verdicts/acks-all-would-wait.toml"));
     let (code, text) = said("faultline run mine.toml", &here);
