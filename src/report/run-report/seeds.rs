@@ -18,9 +18,13 @@ pub(crate) fn further_seeds(all: &[CheckedRun], language: Language) -> Option<St
         return None;
     }
 
-    let mut sentences = Vec::from_iter(passes(all, language));
+    // The answer on a file that has to show harm is about that harm.
+    let mut expectations = all.iter().flat_map(|run| &run.conclusion.expectations);
+    let is_example = expectations.any(|it| it.demands_harm());
+
+    let mut sentences = Vec::from_iter(passes(all, language).filter(|_| !is_example));
     sentences.extend(harms(all, language));
-    sentences.extend(slow_links(all, language));
+    sentences.extend(slow_links(all, is_example, language));
     if sentences.is_empty() { None } else { Some(language.paragraph(sentences)) }
 }
 
@@ -91,13 +95,15 @@ fn fields_of(found: &HarmOnSeeds, tried: u64, command: String, language: Languag
     })
 }
 
-/// Names the worst harm to records on slow links, or says that `all` runs had none there.
-fn slow_links(all: &[CheckedRun], language: Language) -> Option<String> {
+/// Names the worst harm to records on slow links, or says that `all` runs had none there, unless
+/// their file `is_example`.
+fn slow_links(all: &[CheckedRun], is_example: bool, language: Language) -> Option<String> {
     let tried = Vec::from_iter(all.iter().filter_map(|run| Some((run, run.slow_links.as_ref()?))));
     let harmed = tried.iter().filter_map(|&(run, slow)| Some((run, slow, slow.harms.first()?)));
 
     let Some((run, slow, harm)) = harmed.min_by_key(|(.., harm)| harm.rank()) else {
-        if tried.len() < all.iter().filter(|run| run.further_seeds.is_some()).count() {
+        if is_example || tried.len() < all.iter().filter(|run| run.further_seeds.is_some()).count()
+        {
             return None;
         }
         let (_, slow) = tried.iter().min_by_key(|(_, slow)| slow.seeds)?;
