@@ -128,6 +128,35 @@ fn each_variant_with_a_limit_gets_seeds_whatever_the_others_show() {
 }
 
 #[test]
+fn a_thin_load_gets_enough_seeds_on_slow_links() {
+    let here = directory_with(
+        "# Few records are in flight, so only one seed in 25 loses one.
+        topic = [{ name = 't', partitions = 2, replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 1, records = 100, rate = 5 }]
+        fault = [{ at = '7300ms', do = 'crash', target = 'leader(t-0)', for = '20s' }]
+        expect.'*' = { lost = 0 }",
+    );
+    let (code, runs) = in_folder("", here.path());
+    assert!(code == 1 && runs[0]["saved_as"].is_string(), "{}", runs[0]["slow_links"]);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_fix_for_a_wait_that_was_cut_short_holds_for_longer_faults() {
+    let here = directory_with(
+        "# Writes resume soon.
+        duration = '25s'
+        topic = [{ name = 't', replication-factor = 1 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', rate = 5 }]
+        fault = [{ at = '8s', do = 'crash', target = 'leader(t-0)', for = '5m' }]
+        expect.'*' = { write-outage = '< 30s' }",
+    );
+    let (_, text) = said("faultline run mine.toml", &here);
+    assert!(text.contains("Fix --set replication-factor=3 "), "{text}");
+    assert!(!text.contains("three times as long"), "{text}");
+}
+
+#[test]
 fn a_file_with_its_own_latency_gets_no_slow_links_and_says_how_many_seeds_pass() {
     let here = directory_with(&format!("{ON_SLOW_LINKS}[cluster]\nlatency = '300us..2ms'"));
     let (code, text) = said("faultline run mine.toml", &here);

@@ -64,7 +64,9 @@ fn harms(all: &[CheckedRun], language: Language) -> Vec<String> {
     if found.is_empty() {
         let tried = all.iter().map(|run| run.further_seeds.as_ref().map(|further| further.seeds));
         let Some(fewest) = tried.min().flatten() else { return Vec::new() };
-        if all.iter().any(|run| !run.conclusion.expectations.is_empty()) {
+        let has_slow_harm =
+            |run: &CheckedRun| run.slow_links.as_ref().is_some_and(|slow| !slow.harms.is_empty());
+        if all.iter().any(|run| !run.conclusion.expectations.is_empty() || has_slow_harm(run)) {
             return Vec::new();
         }
         return vec![language.say("harmless-seeds", json!({ "tried": fewest }))];

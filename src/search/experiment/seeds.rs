@@ -21,9 +21,6 @@ const EVENTS: u64 = 750_000;
 /// Harm that one seed in a hundred has shows among this many in seven of eight cases.
 const SEEDS_MAX: u64 = 200;
 
-/// Slow links make a race common, so a few seeds show it.
-const SLOW_SEEDS_MAX: u64 = 20;
-
 /// If the budget pays for fewer seeds on slow links, they run with a thinner load.
 const SLOW_SEEDS_MIN: u64 = 4;
 
@@ -152,7 +149,7 @@ impl Player<'_> {
         let (mut slow, set) = slowed(scenario, variant, is_on_copy)?;
 
         // The first seed is played whatever it costs, so that no file passes by being large.
-        let seeds = (0..SLOW_SEEDS_MAX).map(|nth| own.seed.wrapping_add(nth)).collect();
+        let seeds = (0..SEEDS_MAX).map(|nth| own.seed.wrapping_add(nth)).collect();
         let mut runs = self.play(&slow, seeds, 1, reserved);
         runs.retain(counts_on_slow_links);
 

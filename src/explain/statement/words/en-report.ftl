@@ -101,7 +101,7 @@ problem-seeds = {$failed} of {$tried} seeds {$failed ->
 problem-slow-links = this run has slow links ({$latency}){$is_on_copy ->
     [true] {" "}and a thinner load
    *[false] {""}
-    }, as a busy or distant cluster has. On those, the seeds that fail are {$slow_failed} of {$slow_tried}, and on the file's own links {$failed} of {$tried}. {$file} has this run. To check only your own links, set `latency` in [cluster]
+    }, as a busy or distant cluster has. There, {$slow_failed} of {$slow_tried} seeds fail, against {$failed} of {$tried} on the file's own links. {$file} has this run, without limits on waits. To check only your own links, set `latency` in [cluster]
 problem-not-calm = the scenario is not calm: correct it, or remove `calm = true`
 problem-panicked = panicked: {$message}
 problem-unfinished = did not finish: {$waiting}

@@ -98,7 +98,7 @@ problem-seeds = {$tried} 个种子中有 {$failed} 个未通过，这是其中�
 problem-slow-links = 本次运行使用慢速链路（`{$latency}`）{$is_on_copy ->
     [true] 和较小的负载
    *[false] {""}
-    }，相当于繁忙或相距较远的集群。在这样的链路上，{$slow_tried} 个种子中有 {$slow_failed} 个失败；在文件自己的链路上，{$tried} 个中有 {$failed} 个失败。本次运行保存在 `{$file}`。如果只想检查自己的链路，请在 `[cluster]` 中设置 `latency`
+    }，相当于繁忙或相距较远的集群。在这样的链路上，{$slow_tried} 个种子中有 {$slow_failed} 个失败；在文件自己的链路上，{$tried} 个中有 {$failed} 个失败。本次运行保存在 `{$file}`，其中没有对等待时间的限制。如果只想检查自己的链路，请在 `[cluster]` 中设置 `latency`
 problem-not-calm = 场景不满足 `calm` 的条件：请修正场景，或删除 `calm = true`
 problem-panicked = 运行发生 panic：`{$message}`
 problem-unfinished = 运行未能结束：`{$waiting}`

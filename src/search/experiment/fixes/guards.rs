@@ -284,7 +284,10 @@ pub(super) fn fails_with_longer_faults(
     let run = &lab.trial(&plan, lab.original.seed())?.report;
 
     let breaks_limit = goal::unmet(goal, run).any(|it| it.has_failed() && !it.is_positive);
-    Ok(breaks_limit || goal::amount(goal, run).is_some_and(|amount| amount > 0))
+
+    // Some wait remains after most faults, so the limits of a file alone decide about it.
+    let has_harm = goal::amount(goal, run).is_some_and(|amount| amount > 0);
+    Ok(breaks_limit || (has_harm && !(goal.must_pass && goal.harm.is_time())))
 }
 
 /// Whether the harm returns if a scenario without faults runs three times as long. The change has
