@@ -113,6 +113,6 @@ mod tests {
         let text = include_str!("../../../../scenarios/controller/combined-nodes.toml");
         let scenario = faultline_scenario::parse("combined-nodes", "", text).unwrap();
         let need = missing_in_cluster(&scenario.variants[0]).unwrap();
-        assert!(need.contains("`combined = true`"), "{need}");
+        assert!(need.contains("as `combined` or `process.roles` says"), "{need}");
     }
 }
