@@ -1053,7 +1053,7 @@ fn the_answer_comes_first_and_fits_a_screen_in_both_languages() {
     assert!(chinese.contains("\n对策  --set acks=all\n"), "{chinese}");
 
     for text in [&english, &chinese] {
-        assert!(text.lines().count() <= 33, "{text}");
+        assert!(text.lines().count() <= 32, "{text}");
         assert!(text.contains("confirm --on kafka\n"), "{text}");
     }
 

@@ -27,7 +27,7 @@ attempted = {$machine} sent a batch with record {$record} to broker {$broker}{$a
 retried = {$machine} decided to retry record {$record}{$at}, after {$error}.
 resumed = {$machine} restarted from its stored position {$from}{$at}. It had sent the records below {$reached} before.
 send-ended = {$outcome ->
-    [acked] {$machine} got the acknowledgement for record {$record}{$at}.
+    [acked] {$machine} saw record {$record} acknowledged{$at}.
     [not-awaited] {$machine} treated record {$record} as sent{$at}, without an acknowledgement (acks=0).
     [failed] The send of record {$record} failed on {$machine}{$at}{with-error}.
    *[unknown] The send of record {$record} ended on {$machine}{$at} with an unknown outcome{with-error}.
