@@ -39,21 +39,46 @@ CLIENTS = {
 
 
 def install():
-    """Installs the pinned clients and builds the drivers, unless nothing has changed since the last time."""
-    sources = [Path(__file__), HERE / "requirements.txt", *DRIVERS.glob("*.*"), *DRIVERS.glob("go/*")]
-    stamp = TOOLS / "installed"
-    if not stamp.exists() or any(source.stat().st_mtime > stamp.stat().st_mtime for source in sources):
-        TOOLS.mkdir(parents=True, exist_ok=True)
-        pip("python", "--requirement", HERE / "requirements.txt")
-        for release in OLD_KAFKA_PYTHON:
-            pip(release, f"kafka-python=={release}")
-        for name in "package.json", "package-lock.json", "with_kafkajs.js":
-            shutil.copy(DRIVERS / name, TOOLS)
-        subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"], cwd=TOOLS, check=True)
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", TOOLS / "go-driver"], cwd=DRIVERS / "go", check=True)
-        subprocess.run(["javac", "-proc:none", "-cp", f"{JARS}/*", "-d", TOOLS, DRIVERS / "Driver.java"], check=True)
-        stamp.touch()
+    """Installs the pinned clients and builds the drivers, as far as their sources have changed since the last time."""
+    TOOLS.mkdir(parents=True, exist_ok=True)
+    steps = {
+        install_python: [HERE / "requirements.txt"],
+        install_node: [*DRIVERS.glob("*.json")],
+        copy_scripts: [*DRIVERS.glob("*.js")],
+        build_go: [*DRIVERS.glob("go/*")],
+        build_java: [*DRIVERS.glob("*.java")],
+    }
+    for step, sources in steps.items():
+        stamp = TOOLS / f"{step.__name__}.done"
+        if not stamp.exists() or any(source.stat().st_mtime > stamp.stat().st_mtime for source in sources):
+            step()
+            stamp.touch()
     sys.path.append(str(TOOLS / "python"))
+
+
+def install_python():
+    pip("python", "--requirement", HERE / "requirements.txt")
+    for release in OLD_KAFKA_PYTHON:
+        pip(release, f"kafka-python=={release}")
+
+
+def install_node():
+    for name in "package.json", "package-lock.json":
+        shutil.copy(DRIVERS / name, TOOLS)
+    subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"], cwd=TOOLS, check=True)
+
+
+def copy_scripts():
+    for script in DRIVERS.glob("*.js"):
+        shutil.copy(script, TOOLS)
+
+
+def build_go():
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", TOOLS / "go-driver"], cwd=DRIVERS / "go", check=True)
+
+
+def build_java():
+    subprocess.run(["javac", "-proc:none", "-cp", f"{JARS}/*", "-d", TOOLS, *DRIVERS.glob("*.java")], check=True)
 
 
 def pip(folder, *packages):

@@ -7,8 +7,10 @@ import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.RoundRobinAssignor;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -19,10 +21,10 @@ public class Driver {
         for (String pair : List.of(arguments).subList(2, arguments.length)) {
             settings.put(pair.split("=")[0], pair.split("=")[1]);
         }
-        if (arguments[0].equals("produce")) {
-            produce(settings);
-        } else {
-            consume(settings);
+        switch (arguments[0]) {
+            case "produce" -> produce(settings);
+            case "consume" -> consume(settings);
+            default -> Defaults.print(settings);
         }
     }
 
@@ -47,6 +49,7 @@ public class Driver {
         Object failsAt = settings.remove("fail.at");
         boolean commits = "after".equals(settings.remove("commit"));
         settings.put("group.id", "billing");
+        settings.replace("partition.assignment.strategy", "roundrobin", RoundRobinAssignor.class.getName());
         if (commits) {
             settings.put("enable.auto.commit", false);
         }
@@ -71,7 +74,11 @@ public class Driver {
                 System.out.println("processed " + record.value());
             }
             if (commits && !records.isEmpty()) {
-                consumer.commitSync();
+                try {
+                    consumer.commitSync();
+                } catch (KafkaException error) {
+                    System.err.println(error);
+                }
             }
         }
     }

@@ -1,5 +1,6 @@
 """What the Python drivers share. ../README.md describes their command line."""
 
+import logging
 import sys
 import time
 
@@ -12,6 +13,8 @@ commits = settings.pop("commit", None) == "after"
 if commits:
     settings["enable.auto.commit"] = "false"
 
+logging.basicConfig(level=logging.WARNING, format="%(name)s: %(message)s")
+
 
 def say(*words):
     sys.stdout.write(" ".join(word.decode() if isinstance(word, bytes) else str(word) for word in words) + "\n")
@@ -23,7 +26,7 @@ def lacks(key):
     sys.exit()
 
 
-def keywords(known):
+def keywords(known, round_robin=None):
     """The settings as keyword arguments. kafka-python and aiokafka write Java's keys with underscores."""
     arguments = {}
     # Their default hash is Java's.
@@ -33,6 +36,8 @@ def keywords(known):
         if name not in known:
             lacks(key)
         arguments[name] = int(value) if value.isdigit() else {"true": True, "false": False}.get(value, value)
+    if arguments.get("partition_assignment_strategy") == "roundrobin":
+        arguments["partition_assignment_strategy"] = [round_robin]
     return arguments
 
 

@@ -5,6 +5,7 @@ import inspect
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from aiokafka.errors import KafkaError
 from common import GROUP, TOPIC, begin, brokers, commits, keywords, record, report, role, say, work
 
@@ -23,7 +24,7 @@ async def produce():
 
 
 async def consume():
-    arguments = keywords(inspect.signature(AIOKafkaConsumer).parameters)
+    arguments = keywords(inspect.signature(AIOKafkaConsumer).parameters, RoundRobinPartitionAssignor)
     async with AIOKafkaConsumer(TOPIC, bootstrap_servers=brokers.split(","), group_id=GROUP, **arguments) as consumer:
         say("ready")
         async for message in consumer:
@@ -31,7 +32,16 @@ async def consume():
             await asyncio.sleep(work)
             say("processed", message.value)
             if commits:
-                await consumer.commit()
+                try:
+                    await consumer.commit()
+                except KafkaError as error:
+                    print(repr(error), file=sys.stderr)
 
 
-asyncio.run({"produce": produce, "consume": consume}[role]())
+async def defaults():
+    import python_defaults
+
+    python_defaults.of_aiokafka(brokers)
+
+
+asyncio.run({"produce": produce, "consume": consume, "defaults": defaults}[role]())

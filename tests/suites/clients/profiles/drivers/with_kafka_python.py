@@ -5,6 +5,7 @@ from contextlib import closing
 
 from common import GROUP, TOPIC, brokers, commits, keywords, process, record, report, role, say
 from kafka import KafkaConsumer, KafkaProducer
+from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from kafka.errors import KafkaError
 
 
@@ -22,14 +23,23 @@ def produce():
 
 
 def consume():
-    arguments = keywords(KafkaConsumer.DEFAULT_CONFIG)
+    arguments = keywords(KafkaConsumer.DEFAULT_CONFIG, RoundRobinPartitionAssignor)
     consumer = KafkaConsumer(TOPIC, bootstrap_servers=brokers.split(","), group_id=GROUP, **arguments)
     say("ready")
     with closing(consumer):
         for message in consumer:
             process(message.value)
             if commits:
-                consumer.commit()
+                try:
+                    consumer.commit()
+                except KafkaError as error:
+                    print(repr(error), file=sys.stderr)
 
 
-{"produce": produce, "consume": consume}[role]()
+def defaults():
+    import python_defaults
+
+    python_defaults.of_kafka_python(brokers)
+
+
+{"produce": produce, "consume": consume, "defaults": defaults}[role]()

@@ -18,6 +18,15 @@ function take(key) {
   return value;
 }
 
+/**
+ * The options whose settings are given, because kafkajs would not replace `undefined` with its default everywhere.
+ * @param {Record<string, string>} keys Java's key for each option.
+ */
+function numbers(keys) {
+  const given = Object.entries(keys).filter(([, key]) => settings.has(key));
+  return Object.fromEntries(given.map(([option, key]) => [option, Number(take(key))]));
+}
+
 function ready() {
   for (const key of settings.keys()) {
     console.log("lacks", key);
@@ -29,18 +38,24 @@ function ready() {
 const kafka = new Kafka({
   brokers: brokers.split(","),
   clientId: take("client.id"),
-  logLevel: logLevel.WARN,
-  logCreator: () => (entry) => console.error(entry.log.timestamp, entry.log.message, entry.log.error ?? ""),
+  ...numbers({ requestTimeout: "request.timeout.ms", connectionTimeout: "socket.connection.setup.timeout.ms" }),
+  logLevel: logLevel.INFO,
+  logCreator: () => (entry) => console.error(entry.log.message, entry.log.error ?? ""),
 });
 
 async function produce() {
-  // The defaults are acks=all and Java's hash.
-  take("acks");
+  // The default is Java's hash.
   take("partitioner.class");
-  const retries = take("retries");
+  const acks = { 0: 0, 1: 1 }[take("acks") ?? "all"];
+  const options = { acks, ...numbers({ timeout: "produce.timeout.ms" }) };
   const producer = kafka.producer({
     idempotent: take("enable.idempotence") === "true",
-    retry: retries ? { retries: Number(retries) } : undefined,
+    retry: numbers({ retries: "retries", initialRetryTime: "retry.backoff.ms", maxRetryTime: "retry.backoff.max.ms" }),
+    ...numbers({
+      maxInFlightRequests: "max.in.flight.requests.per.connection",
+      metadataMaxAge: "metadata.max.age.ms",
+      transactionTimeout: "transaction.timeout.ms",
+    }),
   });
   await producer.connect();
   ready();
@@ -48,7 +63,7 @@ async function produce() {
   for await (const line of createInterface({ input: process.stdin })) {
     const [value, key] = line.split(" ");
     sends.push(
-      producer.send({ topic, messages: [{ key, value }] }).then(
+      producer.send({ topic, messages: [{ key, value }], ...options }).then(
         () => console.log("acked", value),
         (error) => console.log("failed", value, error.message),
       ),
@@ -62,10 +77,18 @@ async function consume() {
   const work = Number(take("work.ms"));
   const failsAt = take("fail.at");
   const commits = take("commit") === "after";
+  const options = numbers({ autoCommitInterval: "auto.commit.interval.ms" });
+  if (settings.get("partition.assignment.strategy") === "roundrobin") take("partition.assignment.strategy");
   const consumer = kafka.consumer({
     groupId: "billing",
-    sessionTimeout: Number(take("session.timeout.ms")) || undefined,
-    rebalanceTimeout: Number(take("max.poll.interval.ms")) || undefined,
+    ...numbers({
+      sessionTimeout: "session.timeout.ms",
+      heartbeatInterval: "heartbeat.interval.ms",
+      rebalanceTimeout: "max.poll.interval.ms",
+      metadataMaxAge: "metadata.max.age.ms",
+      maxWaitTimeInMs: "fetch.max.wait.ms",
+      minBytes: "fetch.min.bytes",
+    }),
     readUncommitted: take("isolation.level") === "read_uncommitted",
   });
   await consumer.connect();
@@ -73,6 +96,7 @@ async function consume() {
   ready();
   await consumer.run({
     autoCommit: !commits,
+    ...options,
     eachMessage: async ({ partition, message }) => {
       console.log(`began ${message.value}`);
       if (`${message.value}` === failsAt) {
@@ -86,4 +110,6 @@ async function consume() {
   });
 }
 
-await (role === "produce" ? produce() : consume());
+if (role === "produce") await produce();
+else if (role === "consume") await consume();
+else await (await import("./kafkajs_defaults.js")).printDefaults(brokers.split(","));

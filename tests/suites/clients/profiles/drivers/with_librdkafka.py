@@ -4,13 +4,26 @@ import sys
 import threading
 from contextlib import closing
 
-from common import GROUP, TOPIC, brokers, commits, process, record, report, role, say, settings
+from common import GROUP, TOPIC, brokers, commits, process, record, report, role, say
+from common import settings as given
 from confluent_kafka import Consumer, KafkaException, Producer
+
+# Java's keys that librdkafka calls differently. It has a `request.timeout.ms` too, with another meaning.
+OWN_NAMES = {
+    "request.timeout.ms": "socket.timeout.ms",
+    "produce.timeout.ms": "request.timeout.ms",
+    "metadata.max.age.ms": "topic.metadata.refresh.interval.ms",
+    "max.request.size": "message.max.bytes",
+    "fetch.max.wait.ms": "fetch.wait.max.ms",
+}
+settings = {OWN_NAMES.get(key, key): value for key, value in given.items()}
 
 
 def produce():
     if settings.pop("partitioner.class", None) == "null":
         settings["partitioner"] = "murmur2_random"
+    if "buffer.memory" in settings:
+        settings["queue.buffering.max.kbytes"] = int(settings.pop("buffer.memory")) // 1024
     producer = Producer({"bootstrap.servers": brokers, **settings})
 
     def deliver():
@@ -49,4 +62,10 @@ def poll(consumer):
             print(error, file=sys.stderr)
 
 
-{"produce": produce, "consume": consume}[role]()
+def defaults():
+    import python_defaults
+
+    python_defaults.of_librdkafka()
+
+
+{"produce": produce, "consume": consume, "defaults": defaults}[role]()

@@ -2,22 +2,73 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log"
+	"os"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+type franzOptions []kgo.Opt
+
+// franzCommon has the settings that producers and consumers share.
+func franzCommon() franzOptions {
+	options := franzOptions{kgo.SeedBrokers(brokers...), kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelInfo, nil))}
+	add(&options, "client.id", verbatim, kgo.ClientID)
+	add(&options, "socket.connection.setup.timeout.ms", millis, kgo.DialTimeout)
+	add(&options, "connections.max.idle.ms", millis, kgo.ConnIdleTimeout)
+	add(&options, "metadata.max.age.ms", millis, kgo.MetadataMaxAge)
+	return options
+}
+
+// add appends an option if its setting is given.
+func add[V any, O kgo.Opt](options *franzOptions, key string, parse func(string) V, option func(V) O) {
+	if value := take(key); value != "" {
+		*options = append(*options, option(parse(value)))
+	}
+}
+
+func verbatim(text string) string { return text }
+
+func number32(text string) int32 { return int32(number(text)) }
+
+// franzTimeouts divides request.timeout.ms between two options, because the client waits for their sum.
+func franzTimeouts() franzOptions {
+	var whole, ofBroker time.Duration
+	setDuration(&whole, "request.timeout.ms")
+	ofBroker = whole / 2
+	setDuration(&ofBroker, "produce.timeout.ms")
+
+	var options franzOptions
+	if ofBroker > 0 {
+		options = append(options, kgo.ProduceRequestTimeout(ofBroker))
+	}
+	if whole > 0 {
+		options = append(options, kgo.RequestTimeoutOverhead(whole-ofBroker))
+	}
+	return options
+}
+
 func franzProduce() {
-	// These are franz-go's defaults.
-	take("enable.idempotence")
+	// This is franz-go's default.
 	take("partitioner.class")
-	options := []kgo.Opt{kgo.SeedBrokers(brokers...), kgo.ClientID(take("client.id"))}
+	options := append(franzCommon(), franzTimeouts()...)
+	isIdempotent := take("enable.idempotence") != "false"
 	if take("acks") == "1" {
-		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()))
+		isIdempotent = false
 	}
-	if value := take("retries"); value != "" {
-		options = append(options, kgo.RecordRetries(number(value)))
+	if !isIdempotent {
+		options = append(options, kgo.DisableIdempotentWrite())
 	}
+	add(&options, "retries", number, kgo.RecordRetries)
+	add(&options, "delivery.timeout.ms", millis, kgo.RecordDeliveryTimeout)
+	add(&options, "linger.ms", millis, kgo.ProducerLinger)
+	add(&options, "max.in.flight.requests.per.connection", number, kgo.MaxProduceRequestsInflightPerBroker)
+	add(&options, "buffer.memory", number, kgo.MaxBufferedBytes)
+	add(&options, "queue.buffering.max.messages", number, kgo.MaxBufferedRecords)
+	add(&options, "transaction.timeout.ms", millis, kgo.TransactionTimeout)
 	client := must(kgo.NewClient(options...))
 	ready()
 	eachRecord(func(key, value []byte) {
@@ -30,9 +81,7 @@ func franzProduce() {
 }
 
 func franzConsume() {
-	options := []kgo.Opt{
-		kgo.SeedBrokers(brokers...), kgo.ClientID(take("client.id")), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
-	}
+	options := append(franzCommon(), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic))
 	switch take("auto.offset.reset") {
 	case "earliest":
 		options = append(options, kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -42,12 +91,21 @@ func franzConsume() {
 	if take("isolation.level") == "read_committed" {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	if value := take("session.timeout.ms"); value != "" {
-		options = append(options, kgo.SessionTimeout(millis(value)))
+	if takeIf("partition.assignment.strategy", "roundrobin") {
+		options = append(options, kgo.Balancers(kgo.RoundRobinBalancer()))
 	}
-	if value := take("max.poll.interval.ms"); value != "" {
-		options = append(options, kgo.RebalanceTimeout(millis(value)))
+	if take("group.protocol") == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
 	}
+	add(&options, "group.instance.id", verbatim, kgo.InstanceID)
+	add(&options, "session.timeout.ms", millis, kgo.SessionTimeout)
+	add(&options, "heartbeat.interval.ms", millis, kgo.HeartbeatInterval)
+	add(&options, "max.poll.interval.ms", millis, kgo.RebalanceTimeout)
+	add(&options, "auto.commit.interval.ms", millis, kgo.AutoCommitInterval)
+	add(&options, "fetch.max.wait.ms", millis, kgo.FetchMaxWait)
+	add(&options, "fetch.min.bytes", number32, kgo.FetchMinBytes)
+	// Without this setting it is 0, and PollRecords is then PollFetches.
+	most := number(take("max.poll.records"))
 	commits := take("commit") == "after"
 	if commits {
 		options = append(options, kgo.DisableAutoCommit())
@@ -56,7 +114,7 @@ func franzConsume() {
 	defer client.Close()
 	ready()
 	for {
-		fetches := client.PollFetches(context.Background())
+		fetches := client.PollRecords(context.Background(), most)
 		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
 		for _, record := range fetches.Records() {
 			if !process(record.Value) {
@@ -67,6 +125,17 @@ func franzConsume() {
 			if err := client.CommitUncommittedOffsets(context.Background()); err != nil {
 				log.Print(err)
 			}
+		}
+	}
+}
+
+// franzRead prints the whole topic, for a comparison with what a producer was told.
+func franzRead() {
+	client := must(kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic)))
+	ready()
+	for {
+		for _, record := range client.PollFetches(context.Background()).Records() {
+			fmt.Printf("stored %s %d %d\n", record.Value, record.Partition, record.Offset)
 		}
 	}
 }

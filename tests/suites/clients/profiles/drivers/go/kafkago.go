@@ -10,7 +10,16 @@ import (
 func kafkaGoProduce() {
 	// A scenario's producer does not wait for one record before it sends the next, so the writer is asynchronous.
 	writer := &kafka.Writer{Addr: kafka.TCP(brokers...), Topic: topic, Async: true}
-	writer.Transport = &kafka.Transport{ClientID: take("client.id")}
+	writer.ErrorLogger = log.Default()
+	transport := &kafka.Transport{ClientID: take("client.id")}
+	writer.Transport = transport
+	setDuration(&transport.DialTimeout, "socket.connection.setup.timeout.ms")
+	setDuration(&transport.IdleTimeout, "connections.max.idle.ms")
+	setDuration(&transport.MetadataTTL, "metadata.max.age.ms")
+	setDuration(&writer.WriteTimeout, "request.timeout.ms")
+	setDuration(&writer.WriteBackoffMin, "retry.backoff.ms")
+	setDuration(&writer.WriteBackoffMax, "retry.backoff.max.ms")
+	setDuration(&writer.BatchTimeout, "linger.ms")
 	writer.Completion = func(messages []kafka.Message, err error) {
 		for _, message := range messages {
 			report(message.Value, err)
@@ -44,7 +53,17 @@ func kafkaGoConsume() {
 	dialer.ClientID = take("client.id")
 	config := kafka.ReaderConfig{
 		Brokers: brokers, GroupID: group, Topic: topic, Dialer: &dialer, ErrorLogger: log.Default(),
-		SessionTimeout: millis(take("session.timeout.ms")), RebalanceTimeout: millis(take("max.poll.interval.ms")),
+		WatchPartitionChanges: take("watch.partitions") == "true",
+	}
+	setDuration(&dialer.Timeout, "socket.connection.setup.timeout.ms")
+	setDuration(&config.SessionTimeout, "session.timeout.ms")
+	setDuration(&config.HeartbeatInterval, "heartbeat.interval.ms")
+	setDuration(&config.RebalanceTimeout, "max.poll.interval.ms")
+	setDuration(&config.CommitInterval, "auto.commit.interval.ms")
+	setDuration(&config.MaxWait, "fetch.max.wait.ms")
+	setNumber(&config.MinBytes, "fetch.min.bytes")
+	if takeIf("partition.assignment.strategy", "roundrobin") {
+		config.GroupBalancers = []kafka.GroupBalancer{kafka.RoundRobinGroupBalancer{}}
 	}
 	if take("auto.offset.reset") == "latest" {
 		config.StartOffset = kafka.LastOffset

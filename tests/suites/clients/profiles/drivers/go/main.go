@@ -21,10 +21,12 @@ var (
 )
 
 func main() {
+	log.SetFlags(0)
 	drivers := map[string]func(){
-		"sarama produce": saramaProduce, "sarama consume": saramaConsume,
-		"franz-go produce": franzProduce, "franz-go consume": franzConsume,
-		"kafka-go produce": kafkaGoProduce, "kafka-go consume": kafkaGoConsume,
+		"sarama produce": saramaProduce, "sarama consume": saramaConsume, "sarama defaults": saramaDefaults,
+		"franz-go produce": franzProduce, "franz-go consume": franzConsume, "franz-go defaults": franzDefaults,
+		"kafka-go produce": kafkaGoProduce, "kafka-go consume": kafkaGoConsume, "kafka-go defaults": kafkaGoDefaults,
+		"franz-go read": franzRead,
 	}
 	brokers = strings.Split(os.Args[3], ",")
 	for _, pair := range os.Args[4:] {
@@ -41,6 +43,29 @@ func take(key string) string {
 	value := settings[key]
 	delete(settings, key)
 	return value
+}
+
+// setDuration changes an option if its setting is given.
+func setDuration(option *time.Duration, key string) {
+	if value := take(key); value != "" {
+		*option = millis(value)
+	}
+}
+
+// setNumber changes an option if its setting is given.
+func setNumber[N ~int | ~int32 | ~int64](option *N, key string) {
+	if value := take(key); value != "" {
+		*option = N(number(value))
+	}
+}
+
+// takeIf removes a setting if it has this value. Any other value stays, so the client lacks it.
+func takeIf(key, value string) bool {
+	if settings[key] != value {
+		return false
+	}
+	delete(settings, key)
+	return true
 }
 
 func number(text string) int {

@@ -9,20 +9,47 @@ import (
 	"github.com/IBM/sarama"
 )
 
-func saramaProduce() {
+// saramaConfig has the settings that producers and consumers share.
+func saramaConfig() *sarama.Config {
+	sarama.Logger = log.Default()
 	config := sarama.NewConfig()
-	config.ClientID = take("client.id")
+	if value := take("client.id"); value != "" {
+		config.ClientID = value
+	}
+	setDuration(&config.Net.ReadTimeout, "request.timeout.ms")
+	setDuration(&config.Net.DialTimeout, "socket.connection.setup.timeout.ms")
+	setDuration(&config.Metadata.RefreshFrequency, "metadata.max.age.ms")
+	return config
+}
+
+// makeIdempotent also changes the two options without which sarama refuses idempotence.
+func makeIdempotent(config *sarama.Config) {
+	config.Producer.Idempotent = true
+	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Net.MaxOpenRequests = 1
+}
+
+func saramaProduce() {
+	config := saramaConfig()
 	config.Producer.Return.Successes = true
-	if take("acks") == "all" {
+	if take("enable.idempotence") == "true" {
+		makeIdempotent(config)
+	}
+	switch take("acks") {
+	case "0":
+		config.Producer.RequiredAcks = sarama.NoResponse
+	case "1":
+		config.Producer.RequiredAcks = sarama.WaitForLocal
+	case "all":
 		config.Producer.RequiredAcks = sarama.WaitForAll
 	}
-	if take("enable.idempotence") == "true" {
-		config.Producer.Idempotent = true
-		config.Net.MaxOpenRequests = 1
-	}
-	if value := take("retries"); value != "" {
-		config.Producer.Retry.Max = number(value)
-	}
+	setNumber(&config.Producer.Retry.Max, "retries")
+	setNumber(&config.Net.MaxOpenRequests, "max.in.flight.requests.per.connection")
+	setNumber(&config.Producer.MaxMessageBytes, "max.request.size")
+	setDuration(&config.Producer.Retry.Backoff, "retry.backoff.ms")
+	setDuration(&config.Producer.Timeout, "produce.timeout.ms")
+	setDuration(&config.Producer.Flush.Frequency, "linger.ms")
+	setDuration(&config.Producer.Transaction.Timeout, "transaction.timeout.ms")
 	if take("partitioner.class") == "null" {
 		config.Producer.Partitioner = sarama.NewMurmur2Partitioner
 	}
@@ -54,20 +81,23 @@ func saramaProduce() {
 }
 
 func saramaConsume() {
-	config := sarama.NewConfig()
-	config.ClientID = take("client.id")
+	config := saramaConfig()
 	if take("auto.offset.reset") == "earliest" {
 		config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	}
 	if take("isolation.level") == "read_committed" {
 		config.Consumer.IsolationLevel = sarama.ReadCommitted
 	}
-	if value := take("session.timeout.ms"); value != "" {
-		config.Consumer.Group.Session.Timeout = millis(value)
+	if takeIf("partition.assignment.strategy", "roundrobin") {
+		config.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{sarama.NewBalanceStrategyRoundRobin()}
 	}
-	if value := take("max.poll.interval.ms"); value != "" {
-		config.Consumer.Group.Rebalance.Timeout = millis(value)
-	}
+	config.Consumer.Group.InstanceId = take("group.instance.id")
+	setDuration(&config.Consumer.Group.Session.Timeout, "session.timeout.ms")
+	setDuration(&config.Consumer.Group.Heartbeat.Interval, "heartbeat.interval.ms")
+	setDuration(&config.Consumer.Group.Rebalance.Timeout, "max.poll.interval.ms")
+	setDuration(&config.Consumer.Offsets.AutoCommit.Interval, "auto.commit.interval.ms")
+	setDuration(&config.Consumer.MaxWaitTime, "fetch.max.wait.ms")
+	setNumber(&config.Consumer.Fetch.Min, "fetch.min.bytes")
 	running, fail := context.WithCancel(context.Background())
 	handler := saramaHandler{commits: take("commit") == "after", fail: fail}
 	config.Consumer.Offsets.AutoCommit.Enable = !handler.commits
