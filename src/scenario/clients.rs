@@ -52,6 +52,14 @@ pub(super) fn check_setting(
     let has_it =
         |client: &ClientProfile| client.allows(&java, &plain) && (java == key || client.knows(key));
 
+    if scope == Scope::Consumer && has_it(client) && client.is_only_for_producers(&java) {
+        let name = client.name;
+        diagnostics.note_once(format!(
+            "in {name}, `{key}` reaches only producers, so its consumers run without it."
+        ));
+        return false;
+    }
+
     // Every library accepts a setting that only repeats its default.
     if has_it(client) || (java == key && is_default(client, scope, key, &plain)) {
         return true;

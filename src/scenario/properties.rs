@@ -37,6 +37,8 @@ pub(super) fn read(
     let is_of_stage = section.has("output");
     let is_of_output = is_of_stage && scope == Scope::Producer;
     let mut sorter = Sorter::default();
+    sorter.client =
+        section.text("client", diagnostics).and_then(|it| ClientProfile::named(&it.value));
     let config = settings::parse(&text).and_then(|mut entries| {
         if entries.is_empty() {
             diagnostics.note_once(format!("{place}: it has no setting."));

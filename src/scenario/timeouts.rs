@@ -80,8 +80,12 @@ impl Timeouts {
         }
 
         for writer in &variant.workloads {
-            let request = writer.writer_config().map(|config| config.request_timeout);
+            let request = writer.writer_config().map(|config| config.produce_deadline());
             all.extend(request.map(|timeout| ("request.timeout.ms", timeout)));
+            let at_broker = writer.writer_config().map(|config| config.replication_timeout());
+            if at_broker != request {
+                all.extend(at_broker.map(|timeout| ("produce.timeout.ms", timeout)));
+            }
             all.extend(writer.transaction_timeout().map(|it| ("transaction.timeout.ms", it)));
         }
 

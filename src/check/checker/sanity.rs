@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use faultline_config::{
-    BrokerConfig, ConsumerConfig, GroupProtocol, MetadataRecovery, ReplicaSelector,
+    BrokerConfig, ConsumerConfig, GroupProtocol, JOIN_TIMEOUT_LAPSE, MetadataRecovery,
+    ReplicaSelector,
 };
 use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
@@ -24,9 +25,6 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 
 /// The record of a small group fits into a batch of this size.
 const GROUP_RECORD_BYTES: u64 = 1_000;
-
-/// A JoinGroup times out this long after `max.poll.interval.ms` (`JOIN_GROUP_TIMEOUT_LAPSE`).
-const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 
 /// The trace has no event for a request that a consumer gives up, or for a backoff that still runs.
 const CLIENT_TIMEOUTS: Limit = Limit { setting: Setting::ClientTimeouts, sign: Sign::Unseen };
@@ -84,9 +82,10 @@ fn may_never_get_response(timeout: Duration, backoff: Duration, round_trip: Dura
 fn may_never_connect(config: &ConsumerConfig, round_trip: Duration) -> bool {
     let rebootstraps = config.metadata_recovery_strategy == MetadataRecovery::Rebootstrap;
     let trigger = config.metadata_recovery_rebootstrap_trigger;
+    let (first, longest) = config.connection_timeouts();
 
-    config.socket_connection_setup_timeout.is_zero()
-        || config.socket_connection_setup_timeout_max <= round_trip
+    first.is_zero()
+        || longest <= round_trip
         || (rebootstraps && trigger <= first_response_time(round_trip))
 }
 
@@ -100,9 +99,11 @@ fn limits_of_consumer(
     let mut limits = Vec::new();
 
     // The broker's wait and the transfer of a full response use up a part of the request timeout.
-    let held = if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
+    let is_held = config.fetch_min_bytes > 1;
+    let held = if is_held { config.fetch_wait_at_broker() } else { Duration::ZERO };
     let transfer = largest_fetch_time(variant, workload, config).unwrap_or(Duration::ZERO);
-    let timeout = config.request_timeout.saturating_sub(held + transfer);
+    let timeout = config.fetch_deadline().saturating_sub(held + transfer);
+    let timeout = timeout.min(config.request_timeout);
     if may_never_get_response(timeout, config.reconnect_backoff, round_trip)
         || may_never_connect(config, round_trip)
     {
@@ -244,7 +245,8 @@ pub fn may_never_form(variant: &Variant, member: &ConsumerConfig) -> bool {
 }
 
 fn does_first_join_time_out(brokers: &BrokerConfig, member: &ConsumerConfig) -> bool {
-    brokers.groups.initial_rebalance_delay >= member.max_poll_interval + JOIN_TIMEOUT_LAPSE
+    let longest = member.join_deadline().min(member.rebalance_timeout() + JOIN_TIMEOUT_LAPSE);
+    brokers.groups.initial_rebalance_delay >= longest
 }
 
 /// Whether a coordinator's write takes longer than `offsets.commit.timeout.ms`.

@@ -40,6 +40,7 @@ mod reset_offsets;
 mod share;
 mod share_offsets;
 mod subscription;
+mod timeouts;
 mod transaction_manager;
 mod transactions;
 mod voters;

@@ -229,6 +229,11 @@ impl Metadata {
         self.need_update = true;
     }
 
+    /// Whether a refresh is under way.
+    pub fn is_refreshing(&self) -> bool {
+        self.in_progress
+    }
+
     /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader
     /// until the next refresh (`updateLastSeenEpochIfNewer`).
     pub fn update_last_seen_epoch(

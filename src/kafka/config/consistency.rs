@@ -172,6 +172,12 @@ impl ProducerConfig {
         }
 
         self.settle_idempotence(&is_set)?;
+        let client = self.client;
+        for (key, value) in client.defaults("not-idempotent") {
+            if !self.enable_idempotence && !is_set(key) {
+                self.set(key, value)?;
+            }
+        }
         if self.client.is(Trait::ExpiresWithRequest) && !self.enable_idempotence {
             self.delivery_timeout = self.request_timeout;
         }

@@ -24,6 +24,8 @@ use faultline_protocol::with_defaults;
 
 mod catalogue;
 mod consistency;
+mod deadlines;
+mod defaults;
 pub mod features;
 mod known;
 pub mod mirror;
@@ -37,10 +39,11 @@ pub use catalogue::{
     ConfigError, Kind, ModelledKey, Scope, boolean, canonical_name, check, description, modelled,
     nearest, scopes_of, unknown_key,
 };
+pub use deadlines::JOIN_TIMEOUT_LAPSE;
 pub use features::MetadataVersion;
 pub use profile::{
-    Buffers, ClientProfile, Commits, Heartbeats, OutOfRange, RetryCounts, Stores, Trait,
-    WithoutCoordinator, to_java,
+    Buffers, ClientProfile, Commits, Connects, Deadlines, Heartbeats, OutOfRange, RetryCounts,
+    Stores, Trait, WithoutCoordinator, to_java,
 };
 pub use share::{ShareBounds, ShareCoordinatorConfig, ShareGroupConfig, ShareOffsetReset};
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};
@@ -460,6 +463,9 @@ with_defaults! {
         pub retry_backoff_max: Duration = ms(1_000),
         /// `request.timeout.ms` (30000)
         pub request_timeout: Duration = ms(30_000),
+        /// `produce.timeout.ms` (0): how long the broker may wait for its followers, in a library
+        /// that has a setting for that. See [`ProducerConfig::replication_timeout`].
+        pub produce_timeout: Duration = ms(0),
         /// `delivery.timeout.ms` (120000)
         pub delivery_timeout: Duration = ms(120_000),
         /// `max.block.ms` (60000): how long a send waits for metadata.
@@ -670,6 +676,9 @@ with_defaults! {
         /// `partition.assignment.strategy`
         pub partition_assignment_strategy: AssignmentStrategy =
             AssignmentStrategy::RangeThenCooperativeSticky,
+        /// `watch.partitions` (true): a new partition starts a rebalance. Only kafka-go can do
+        /// without that.
+        pub watches_partitions: bool = true,
         /// `client.rack` (empty: none): the consumer's rack, for a [`ReplicaSelector`].
         pub client_rack: String = String::new(),
         /// `auto.offset.reset` (latest)

@@ -1,6 +1,6 @@
 //! The client libraries that a workload can stand for. There is one simulated client, and a
 //! [`ClientProfile`] gives it the defaults, the names of keys and a few behaviours of a library.
-//! The profiles are the rows of `clients.toml`.
+//! The profiles are the rows of `clients.toml`, and the columns of `client_defaults.txt`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use toml_edit::{DocumentMut, Item};
 
-use super::{ConfigError, ConsumerConfig, ProducerConfig, Scope, catalogue, check};
+use super::{ConfigError, ConsumerConfig, ProducerConfig, Scope, catalogue, check, defaults};
 
 /// Declares an enum whose variants `clients.toml` names by words. Each variant has a sentence for
 /// documents.
@@ -43,6 +43,21 @@ behaviours! {
         Sent = "sent", "each attempt that was sent";
         MaybeWritten = "maybe-written", "each attempt that was sent, unless the leader has moved";
         EveryFailure = "every-failure", "each attempt, also without a leader or a connection";
+    }
+    /// How long a client waits for a request that the broker holds back on purpose.
+    Deadlines {
+        LongerJoin = "longer-join", "its request timeout, and longer for a JoinGroup";
+        OneForAll = "one-for-all", "its request timeout, even for a JoinGroup";
+        AddedToFetch = "added-to-fetch", "its request timeout, and longer for a fetch or a \
+            JoinGroup";
+        AddedToAll = "added-to-all", "its request timeout on top of the broker's wait";
+        Shared = "shared", "the timeout of that kind of request, of which the broker gets a part";
+    }
+    /// The time that opening a connection may take.
+    Connects {
+        Growing = "growing", "its connection timeout, which doubles after each failure";
+        Fixed = "fixed", "its connection timeout";
+        AsRequest = "as-request", "its request timeout";
     }
     /// What fills the buffer of a producer.
     Buffers {
@@ -109,6 +124,8 @@ behaviours! {
         FitsTransaction = "fits-transaction", "with transactions, takes its request and delivery \
             timeouts from transaction.timeout.ms, and rejects longer ones";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";
+        RebalancesForSession = "rebalances-for-session", "lets a rebalance wait for it for \
+            session.timeout.ms";
         FetchSessions = "fetch-sessions", "uses fetch sessions (KIP-227)";
     }
 }
@@ -123,6 +140,8 @@ pub struct ClientProfile {
     /// The version whose source was read.
     pub version: &'static str,
     pub retry_counts: RetryCounts,
+    pub deadlines: Deadlines,
+    pub connects: Connects,
     pub buffers: Buffers,
     pub stores: Stores,
     pub commits: Commits,
@@ -187,51 +206,45 @@ impl ClientProfile {
         PROFILES.iter().find(|profile| !is_javas && profile.knows(key))
     }
 
-    /// Reads one row. A row that is `like` another one adds to it, and replaces its `traits`. It
-    /// may also replace `buffers`.
+    /// Reads one row. A row that is `like` another one adds to its lists and tables, and replaces
+    /// its `traits`.
     fn read(name: &'static str) -> ClientProfile {
-        let row: &'static Item = &DOCUMENT[name];
-        let text = |key: &str| row.get(key).and_then(Item::as_str);
-        let mut profile = match text("like") {
-            Some(other) => ClientProfile::read(other),
-            None => ClientProfile {
-                name,
-                aliases: Vec::new(),
-                version: "",
-                retry_counts: RetryCounts::read(&row["retry-counts"]),
-                buffers: Buffers::read(&row["buffers"]),
-                stores: Stores::read(&row["stores"]),
-                commits: Commits::read(&row["commits"]),
-                heartbeats: Heartbeats::read(&row["heartbeats"]),
-                without_coordinator: WithoutCoordinator::read(&row["without-coordinator"]),
-                out_of_range: OutOfRange::read(&row["out-of-range"]),
-                traits: Vec::new(),
-                separator: text("java-names"),
-                lacks: Vec::new(),
-                defaults: Vec::new(),
-                names: Vec::new(),
-            },
-        };
+        let own: &'static Item = &DOCUMENT[name];
+        let like = |row: &&'static Item| Some(&DOCUMENT[row.get("like")?.as_str()?]);
+        let mut rows = Vec::from_iter(std::iter::successors(Some(own), like));
+        rows.reverse();
+        let latest = |key: &str| rows.iter().rev().find_map(|row| row.get(key));
+        let word = |key: &str| latest(key).unwrap_or_else(|| panic!("{name} has no `{key}`"));
 
-        profile.name = name;
-        profile.aliases = words(row, "also").collect();
-        if let Some(buffers) = row.get("buffers") {
-            profile.buffers = Buffers::read(buffers);
-        }
-        profile.version = text("read").expect("a row says which version was read");
-        profile.traits =
-            words(row, "traits").map(|word| Trait::read(&toml_edit::value(word))).collect();
-        profile.lacks.extend(words(row, "lacks"));
-
-        for table in ["producer", "consumer", "idempotent"] {
-            for (key, value) in entries(row, table) {
+        let mut defaults = defaults::of(name);
+        for table in ["idempotent", "not-idempotent"] {
+            for (key, value) in rows.iter().flat_map(|row| entries(row, table)) {
                 let text =
                     value.as_str().map_or_else(|| value.to_string().trim().into(), str::to_owned);
-                profile.defaults.push((table, key, text));
+                defaults.push((table, key, text));
             }
         }
-        profile.names.extend(entries(row, "names").map(|(key, own)| OwnName::read(key, own)));
-        profile
+
+        let names = rows.iter().flat_map(|row| entries(row, "names"));
+        ClientProfile {
+            name,
+            aliases: words(own, "also").collect(),
+            version: own["read"].as_str().expect("a row says which version was read"),
+            retry_counts: RetryCounts::read(word("retry-counts")),
+            deadlines: Deadlines::read(word("deadlines")),
+            connects: Connects::read(word("connects")),
+            buffers: Buffers::read(word("buffers")),
+            stores: Stores::read(word("stores")),
+            commits: Commits::read(word("commits")),
+            heartbeats: Heartbeats::read(word("heartbeats")),
+            without_coordinator: WithoutCoordinator::read(word("without-coordinator")),
+            out_of_range: OutOfRange::read(word("out-of-range")),
+            traits: words(own, "traits").map(|word| Trait::read(&toml_edit::value(word))).collect(),
+            separator: latest("java-names").and_then(Item::as_str),
+            lacks: rows.iter().flat_map(|row| words(row, "lacks")).collect(),
+            defaults,
+            names: names.map(|(key, own)| OwnName::read(key, own)).collect(),
+        }
     }
 
     pub fn is_java(&self) -> bool {
@@ -296,6 +309,18 @@ impl ClientProfile {
     pub fn knows(&self, key: &str) -> bool {
         let own = self.java_keys().into_iter().find(|(name, _)| name == key);
         own.is_some_and(|(_, java)| self.has(java))
+    }
+
+    /// Returns Java's key for a name in a file of this library, and any other name unchanged. A
+    /// library may use one of Java's names for another setting, as librdkafka does with
+    /// `request.timeout.ms`.
+    pub fn key_in_own_file<'a>(&self, scope: Scope, name: &'a str) -> &'a str {
+        let own = self.names.iter().find(|own| own.names.split(' ').any(|own| own == name));
+        let is_javas = catalogue::client_keys().any(|java| java == name);
+        match own {
+            Some(own) if is_javas && catalogue::scopes_of(own.key).contains(&scope) => own.key,
+            _ => name,
+        }
     }
 
     /// Returns the library's names of the setting that Java calls `key`.
@@ -487,7 +512,7 @@ mod tests {
                 for value in named.chain([all[key.name].as_str()]) {
                     let spelled = profile.spell(key.name, value);
                     let (name, own) = spelled.split_once('=').expect("it has a value");
-                    let (java, read) = to_java(scope, name, own)
+                    let (java, read) = to_java(scope, profile.key_in_own_file(scope, name), own)
                         .unwrap_or_else(|error| panic!("{spelled}: {error}"));
                     assert!(
                         java == key.name && catalogue::is_same_value(&java, &read, value),

@@ -194,7 +194,7 @@ impl Supervisor {
     /// or beyond the end of a log proves nothing. A member may first have to time out its fetch
     /// from a broker that lost power.
     async fn let_groups_notice_truncations(&self) {
-        let Some(timeout) = self.member_configs().map(|config| config.request_timeout).max() else {
+        let Some(timeout) = self.member_configs().map(ConsumerConfig::fetch_deadline).max() else {
             return;
         };
 

@@ -70,8 +70,26 @@ pub(super) fn to_java(
         return (all_from_spring(scope, entries, sorter), defaults);
     }
 
+    // What a name means can depend on the library, which any entry may reveal.
+    for entry in &entries {
+        sorter.client = sorter.client.or_else(|| library_of(scope, entry));
+    }
     let translated = entries.into_iter().filter_map(|entry| from_library(scope, entry, sorter));
     (translated.collect(), &[])
+}
+
+/// Returns the library other than Java's that an entry must come from.
+fn library_of(
+    scope: Scope,
+    Property { key, value, .. }: &Property,
+) -> Option<&'static ClientProfile> {
+    // Only librdkafka has other words for the values of Java's keys.
+    let has_own_value = faultline_config::to_java(scope, key, value)
+        .is_ok_and(|(java, plain)| java == *key && plain != *value && key != "acks");
+    if is_librdkafkas(key) || has_own_value {
+        return ClientProfile::named("librdkafka");
+    }
+    ClientProfile::of_key(key)
 }
 
 /// Translates a file of Spring Boot. Of two entries for the same key, the winner comes last.
@@ -90,12 +108,11 @@ fn all_from_spring(scope: Scope, entries: Vec<Property>, sorter: &mut Sorter) ->
     ranked.into_iter().map(|(.., java)| java).collect()
 }
 
-/// Translates one entry of a client library, and notes which library that is. Returns `None` for a
-/// key of librdkafka that sets nothing in a run.
+/// Translates one entry of a client library. Returns `None` for a key of librdkafka that sets
+/// nothing in a run.
 fn from_library(scope: Scope, entry: Property, sorter: &mut Sorter) -> Option<Property> {
     let Property { line, key, value } = &entry;
     if is_librdkafkas(key) {
-        sorter.client = sorter.client.or(ClientProfile::named("librdkafka"));
         let kind = if is_among(LIBRDKAFKA_HARMLESS, key) {
             &mut sorter.harmless
         } else {
@@ -105,15 +122,11 @@ fn from_library(scope: Scope, entry: Property, sorter: &mut Sorter) -> Option<Pr
         return None;
     }
 
-    sorter.client = sorter.client.or_else(|| ClientProfile::of_key(key));
-    let Ok((java, plain)) = faultline_config::to_java(scope, key, value) else {
+    let meant = sorter.client.map_or(key.as_str(), |client| client.key_in_own_file(scope, key));
+    let Ok((java, plain)) = faultline_config::to_java(scope, meant, value) else {
         return Some(entry);
     };
 
-    // Only librdkafka has other words for the values of Java's keys.
-    if java == *key && plain != *value && key != "acks" {
-        sorter.client = sorter.client.or(ClientProfile::named("librdkafka"));
-    }
     if java == "acks" {
         sorter.acks = Some((*line, key.clone()));
     }

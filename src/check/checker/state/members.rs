@@ -224,7 +224,7 @@ impl MemberSettings<'_> {
                 + self.poll_time_max()
                 + Duration::from_secs(10),
             metadata_age: match self.config.group_protocol {
-                GroupProtocol::Classic => self.config.metadata_max_age,
+                GroupProtocol::Classic => self.config.new_partition_delay(),
                 GroupProtocol::Consumer => Duration::ZERO,
             },
         }

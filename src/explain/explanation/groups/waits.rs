@@ -388,7 +388,9 @@ impl ExplanationBuilder<'_, '_> {
             return None;
         }
         self.draft.root.push(run.variant.fault_that_adds(&partition)? + 1);
-        self.note_client_setting(members[0], "metadata.max.age.ms");
+        let has_watcher = run.workload(members[0])?.library_with("watch.partitions").is_some();
+        let key = if has_watcher { "watch.partitions" } else { "metadata.max.age.ms" };
+        self.note_client_setting(members[0], key);
         Some(Mode::NewPartitionUnseen)
     }
 

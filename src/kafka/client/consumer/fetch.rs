@@ -199,7 +199,7 @@ impl Consumer {
         let request = self.fetch_request(session);
         let version = if has_topic_ids { FETCH_VERSION } else { FETCH_VERSION_BY_NAME };
         let tag = Tag::Fetch { node, assignment_version: self.assignment_version };
-        self.rpc.send(now, peer, version, &request, self.config.request_timeout, tag, net);
+        self.rpc.send(now, peer, version, &request, self.config.fetch_deadline(), tag, net);
     }
 
     fn fetch_request(
@@ -244,7 +244,7 @@ impl Consumer {
             .with_session_epoch(session.epoch)
             .with_forgotten_topics_data(forgotten)
             .with_replica_id(CONSUMER_REPLICA_ID.into())
-            .with_max_wait_ms(millis_of(self.config.fetch_max_wait))
+            .with_max_wait_ms(millis_of(self.config.fetch_wait_at_broker()))
             .with_min_bytes(self.config.fetch_min_bytes)
             .with_max_bytes(self.config.fetch_max_bytes)
             .with_isolation_level(self.config.isolation_level.level())

@@ -42,6 +42,7 @@ use crate::records::FetchedRecords;
 use crate::subscription::{
     AssignedPartition, ConsumerError, FetchPosition, FetchState, PositionReset,
 };
+use crate::timeouts::with_own_setting;
 use crate::transactions::ConsumerGroupMetadata;
 use crate::wait::{Wait, WaitingPartition};
 
@@ -114,12 +115,13 @@ pub struct Consumer {
 
 /// Returns the settings for the connections of a consumer and of its group.
 pub(super) fn rpc_config(config: &ConsumerConfig) -> RpcConfig {
+    let (connection_setup_timeout, connection_setup_timeout_max) = config.connection_timeouts();
     RpcConfig {
         client_id: StrBytes::from_string(config.client_id.clone()),
         reconnect_backoff: config.reconnect_backoff,
         reconnect_backoff_max: config.reconnect_backoff_max,
-        connection_setup_timeout: config.socket_connection_setup_timeout,
-        connection_setup_timeout_max: config.socket_connection_setup_timeout_max,
+        connection_setup_timeout,
+        connection_setup_timeout_max,
         max_idle: idle_limit(config.connections_max_idle_ms),
         discover_versions: true,
     }
@@ -128,7 +130,7 @@ pub(super) fn rpc_config(config: &ConsumerConfig) -> RpcConfig {
 pub(super) fn metadata_config(config: &ConsumerConfig) -> MetadataConfig {
     MetadataConfig {
         retry_backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
-        max_age: config.metadata_max_age,
+        max_age: config.partition_watch_interval().unwrap_or(config.metadata_max_age),
         request_timeout: config.request_timeout,
         recovery: config.metadata_recovery_strategy,
         rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
@@ -354,7 +356,9 @@ impl Consumer {
     /// The timeouts of its requests to leaders since the last call. Those of its group are among
     /// the notices.
     pub fn take_limits(&mut self) -> Vec<LimitEvent> {
-        self.rpc.take_timeouts().collect()
+        let named =
+            |event| with_own_setting(event, self.config.client, self.config.request_timeout);
+        self.rpc.take_timeouts().map(named).collect()
     }
 
     pub fn take_group_errors(&mut self) -> Vec<GroupError> {

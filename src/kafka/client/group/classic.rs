@@ -2,7 +2,6 @@
 //! (`AbstractCoordinator`, and the rebalance half of `ConsumerCoordinator`).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_config::{Assignor, ConsumerConfig, Heartbeats, WithoutCoordinator};
@@ -33,8 +32,6 @@ const JOIN_GROUP_VERSION: i16 = 9;
 const SYNC_GROUP_VERSION: i16 = 5;
 const HEARTBEAT_VERSION: i16 = 4;
 const LEAVE_GROUP_VERSION: i16 = 5;
-/// A JoinGroup times out this long after the rebalance timeout (`JOIN_GROUP_TIMEOUT_LAPSE`).
-const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 const PROTOCOL_TYPE: &str = "consumer";
 
 /// `AbstractCoordinator.MemberState`
@@ -297,10 +294,11 @@ impl ClassicMembership {
     /// since the assignment.
     fn is_assignment_outdated(&self, step: &GroupStep<'_>, cx: &Context) -> bool {
         let mut counts = self.assignment_snapshot.iter().flatten();
+        let has_other_count = counts.any(|(topic, count)| {
+            partition_count(step, topic).is_some_and(|known| known != *count)
+        });
         self.joined_topics != cx.application.topics()
-            || counts.any(|(topic, count)| {
-                partition_count(step, topic).is_some_and(|known| known != *count)
-            })
+            || (has_other_count && cx.config.watches_partitions)
     }
 
     /// Commits and releases partitions (`onJoinPrepare`), and then sends JoinGroup.
@@ -390,7 +388,7 @@ impl ClassicMembership {
         let request = JoinGroupRequest::default()
             .with_group_id(self.member.group_id.clone())
             .with_session_timeout_ms(millis_of(config.session_timeout))
-            .with_rebalance_timeout_ms(millis_of(config.max_poll_interval))
+            .with_rebalance_timeout_ms(millis_of(config.rebalance_timeout()))
             .with_member_id(self.member.id.clone())
             .with_group_instance_id(self.member.instance_id.clone())
             .with_protocol_type(StrBytes::from_static_str(PROTOCOL_TYPE))
@@ -402,8 +400,12 @@ impl ClassicMembership {
         self.state = State::PreparingRebalance(step.now);
         self.joined_topics = topics.to_vec();
 
-        // The response waits for the other members (`AbstractCoordinator.sendJoinGroupRequest`).
-        let timeout = config.request_timeout.max(config.max_poll_interval + JOIN_TIMEOUT_LAPSE);
+        // Only this look-up tells a member that does not watch its topics of their new partitions.
+        if !config.watches_partitions {
+            step.metadata.request_update();
+        }
+
+        let timeout = config.join_deadline();
         let call = self.member.call(MembershipRequest::Join);
         cx.network.send_with_timeout(
             step,
@@ -503,6 +505,10 @@ impl ClassicMembership {
             for topic in unknown {
                 step.metadata.add_topic(topic);
             }
+            return;
+        }
+        if !cx.config.watches_partitions && !subscribers.is_empty() && step.metadata.is_refreshing()
+        {
             return;
         }
 

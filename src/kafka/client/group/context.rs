@@ -21,6 +21,7 @@ use crate::backoff::ExponentialBackoff;
 use crate::consumer::rpc_config;
 use crate::metadata::Metadata;
 use crate::subscription::AssignedPartition;
+use crate::timeouts::with_own_setting;
 
 /// The state that the consumer lends to its group for one call.
 pub(crate) struct GroupStep<'a> {
@@ -104,6 +105,8 @@ impl Context {
         let usual = Limit::RequestTimeout.after(self.config.request_timeout);
         for event in self.network.rpc.take_timeouts() {
             if event.limit != usual.limit || event.value == usual.value {
+                let event =
+                    with_own_setting(event, self.config.client, self.config.request_timeout);
                 self.application.notices.push(GroupNotice::Limit(event));
             }
         }

@@ -38,6 +38,7 @@ use crate::delivery::{Attempt, DeliveryReport, ProducerRecord, RecordId};
 use crate::error::ClientError;
 use crate::metadata::{Metadata, MetadataConfig};
 use crate::partitioner::partition_for_key;
+use crate::timeouts::with_own_setting;
 use crate::transaction_manager::{
     ProducerIdAndEpoch, ProducerState, Reassigned, TransactionManager,
 };
@@ -148,12 +149,13 @@ pub struct Producer {
 impl Producer {
     /// `bootstrap` must not be empty.
     pub fn new(world: &World, config: ProducerConfig, bootstrap: Vec<HostPort>) -> Producer {
+        let (connection_setup_timeout, connection_setup_timeout_max) = config.connection_timeouts();
         let rpc_config = RpcConfig {
             client_id: StrBytes::from_string(config.client_id.clone()),
             reconnect_backoff: config.reconnect_backoff,
             reconnect_backoff_max: config.reconnect_backoff_max,
-            connection_setup_timeout: config.socket_connection_setup_timeout,
-            connection_setup_timeout_max: config.socket_connection_setup_timeout_max,
+            connection_setup_timeout,
+            connection_setup_timeout_max,
             max_idle: idle_limit(config.connections_max_idle_ms),
             discover_versions: true,
         };
@@ -366,7 +368,13 @@ impl Producer {
 
         let mut completions = std::mem::take(&mut self.completions);
         self.rpc.on_timer(now, net, &mut completions);
-        self.limits.extend(self.rpc.take_timeouts());
+        for event in self.rpc.take_timeouts() {
+            self.limits.push(with_own_setting(
+                event,
+                self.config.client,
+                self.config.request_timeout,
+            ));
+        }
         self.metadata.maybe_rebootstrap(now, &mut self.rpc, net, &mut completions);
         self.complete(now, &mut completions);
         self.completions = completions;

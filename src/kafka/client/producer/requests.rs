@@ -158,7 +158,7 @@ impl Producer {
     ) {
         let tag = self.in_flight.add(batches);
 
-        let timeout = self.config.request_timeout;
+        let timeout = self.config.produce_deadline();
         let is_version_1 =
             self.transactions.as_ref().is_some_and(|transactions| !transactions.is_version_2());
         let version =
@@ -313,7 +313,7 @@ impl Producer {
             });
         }
 
-        let timeout_ms = millis_of(self.config.request_timeout);
+        let timeout_ms = millis_of(self.config.replication_timeout());
         let transactional_id = self.transactions.as_ref().map(|transactions| transactions.id());
         let acks = self.config.acks.code();
         (ProduceRequest { transactional_id, acks, timeout_ms, topics }, batches)

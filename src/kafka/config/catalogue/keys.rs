@@ -699,6 +699,7 @@ pub(super) const PRODUCER: &[Key<ProducerConfig>] = &[
     key!("retry.backoff.ms", "100", millis(0), retry_backoff),
     key!("retry.backoff.max.ms", "1000", millis(0), retry_backoff_max),
     key!("request.timeout.ms", "30000", millis(0), request_timeout),
+    key!("produce.timeout.ms", "0", millis(0), produce_timeout),
     key!("delivery.timeout.ms", "120000", millis(0), delivery_timeout),
     key!("max.block.ms", "60000", millis(0), max_block),
     key!("metadata.max.age.ms", "300000", millis(0), metadata_max_age),
@@ -747,6 +748,7 @@ pub(super) const CONSUMER: &[Key<ConsumerConfig>] = &[
         ASSIGNMENT_STRATEGIES,
         partition_assignment_strategy
     ),
+    key!("watch.partitions", "true", Kind::Bool, watches_partitions),
     key!("client.rack", "", Kind::Text, client_rack),
     key!("auto.offset.reset", "latest", OFFSET_RESETS, auto_offset_reset),
     key!("isolation.level", "read_uncommitted", ISOLATION_LEVELS, isolation_level),

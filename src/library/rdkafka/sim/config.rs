@@ -68,9 +68,14 @@ impl ClientConfig {
 
     pub(super) fn producer(&self) -> KafkaResult<ProducerConfig> {
         let mut config = ProducerConfig { client_id: self.client_id(), ..profile().producer() };
-        self.apply(|key, value| config.set(key, value))?;
-        let is_set =
-            |java: &str| self.0.keys().any(|key| canonical_name(Scope::Producer, key) == java);
+        let meant = |key: &str| {
+            canonical_name(Scope::Producer, profile().key_in_own_file(Scope::Producer, key))
+                .to_owned()
+        };
+        self.apply(|key, value| {
+            config.set(profile().key_in_own_file(Scope::Producer, key), value)
+        })?;
+        let is_set = |java: &str| self.0.keys().any(|key| meant(key) == java);
         config.settle(is_set).map_err(|error| KafkaError::ClientCreation(error.to_string()))?;
         if !config.transactional_id.is_empty() {
             return Err(KafkaError::ClientCreation(

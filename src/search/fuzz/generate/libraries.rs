@@ -74,7 +74,9 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
         {
             let mut own = client.consumer();
             let consumer_keys = own.entries();
-            for (key, value) in kept.iter().filter(|(key, _)| consumer_keys.contains_key(key)) {
+            let is_taken =
+                |key| consumer_keys.contains_key(key) && !client.is_only_for_producers(key);
+            for (key, value) in kept.iter().filter(|(key, _)| is_taken(*key)) {
                 own.set(key, value).expect("it was drawn for Java");
             }
             copy_essentials(config, &mut own, client);

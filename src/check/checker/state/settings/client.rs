@@ -34,6 +34,7 @@ pub(crate) struct Client {
     pub uses_consumer_protocol: bool,
     pub is_static: bool,
     pub max_poll_interval: Duration,
+    /// For a producer, the earlier of its own timeout and the one that it gives the broker.
     pub request_timeout: Duration,
     /// It has `auto.offset.reset=latest`, or seeks to the end or to a time.
     pub may_begin_at_end: bool,
@@ -59,7 +60,7 @@ impl Client {
                 has_several_in_flight: config.max_in_flight_requests_per_connection > 1,
                 transactional_id: workload.transactional_id(),
                 transaction_timeout: Some(config.transaction_timeout),
-                request_timeout: config.request_timeout,
+                request_timeout: config.produce_deadline().min(config.replication_timeout()),
                 output: Some(topic.clone()),
                 ..Client::default()
             },
