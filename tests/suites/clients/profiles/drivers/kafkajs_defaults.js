@@ -1,7 +1,7 @@
 // Prints the effective settings of kafkajs. Its clients keep them in closures, so this watches the objects that they make.
 import { createRequire } from "node:module";
 
-const require = createRequire(import.meta.url);
+const load = createRequire(import.meta.url);
 
 /**
  * Collects each call of a class or function of kafkajs, with its first argument and its result.
@@ -10,12 +10,12 @@ const require = createRequire(import.meta.url);
 function watch(file) {
   /** @type {{ argument: any, result: any }[]} */
   const calls = [];
-  const original = require(`kafkajs/src/${file}`);
+  const original = load(`kafkajs/src/${file}`);
   const note = (/** @type {any[]} */ [argument], /** @type {any} */ result) => {
     calls.push({ argument, result });
     return result;
   };
-  const module = /** @type {NodeJS.Module} */ (require.cache[require.resolve(`kafkajs/src/${file}`)]);
+  const module = /** @type {NodeJS.Module} */ (load.cache[load.resolve(`kafkajs/src/${file}`)]);
   module.exports = new Proxy(original, {
     apply: (target, _, values) => note(values, target(...values)),
     construct: (target, values) => note(values, new target(...values)),
@@ -34,16 +34,16 @@ function pick(object, names) {
 /** @param {string[]} brokers */
 export async function printDefaults(brokers) {
   // The modules must be loaded again, so that they call what is watched.
-  for (const file of Object.keys(require.cache)) delete require.cache[file];
+  for (const file of Object.keys(load.cache)) delete load.cache[file];
   const lastRetrier = watch("retry");
   const lastCluster = watch("cluster");
   const lastRunner = watch("consumer/runner");
-  require("kafkajs/src/consumer/runner").prototype.start = async () => {};
-  const Kafka = require("kafkajs/src");
+  load("kafkajs/src/consumer/runner").prototype.start = async () => {};
+  const Kafka = load("kafkajs/src");
   const kafka = new Kafka({ brokers, logLevel: 0 });
 
   async function shared() {
-    const retry = { ...require("kafkajs/src/retry/defaults"), ...lastRetrier().argument };
+    const retry = { ...load("kafkajs/src/retry/defaults"), ...lastRetrier().argument };
     const cluster = lastCluster().result;
     const [connection] = (await cluster.connectionPoolBuilder.build()).pool;
     return {
@@ -73,5 +73,5 @@ export async function printDefaults(brokers) {
     readUncommitted: group.isolationLevel === 0,
     partitionAssigners: group.assigners.map((/** @type {any} */ it) => it.name).join(","),
   };
-  console.log(JSON.stringify({ version: require("kafkajs/package.json").version, producer, idempotent, consumer }));
+  console.log(JSON.stringify({ version: load("kafkajs/package.json").version, producer, idempotent, consumer }));
 }

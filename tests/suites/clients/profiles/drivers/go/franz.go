@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -16,6 +15,7 @@ type franzOptions []kgo.Opt
 func franzCommon() franzOptions {
 	options := franzOptions{kgo.SeedBrokers(brokers...), kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelInfo, nil))}
 	add(&options, "client.id", verbatim, kgo.ClientID)
+	add(&options, "request.timeout.ms", millis, kgo.RequestTimeoutOverhead)
 	add(&options, "socket.connection.setup.timeout.ms", millis, kgo.DialTimeout)
 	add(&options, "connections.max.idle.ms", millis, kgo.ConnIdleTimeout)
 	add(&options, "metadata.max.age.ms", millis, kgo.MetadataMaxAge)
@@ -33,27 +33,10 @@ func verbatim(text string) string { return text }
 
 func number32(text string) int32 { return int32(number(text)) }
 
-// franzTimeouts divides request.timeout.ms between two options, because the client waits for their sum.
-func franzTimeouts() franzOptions {
-	var whole, ofBroker time.Duration
-	setDuration(&whole, "request.timeout.ms")
-	ofBroker = whole / 2
-	setDuration(&ofBroker, "produce.timeout.ms")
-
-	var options franzOptions
-	if ofBroker > 0 {
-		options = append(options, kgo.ProduceRequestTimeout(ofBroker))
-	}
-	if whole > 0 {
-		options = append(options, kgo.RequestTimeoutOverhead(whole-ofBroker))
-	}
-	return options
-}
-
 func franzProduce() {
 	// This is franz-go's default.
 	take("partitioner.class")
-	options := append(franzCommon(), franzTimeouts()...)
+	options := franzCommon()
 	isIdempotent := take("enable.idempotence") != "false"
 	if take("acks") == "1" {
 		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()))
@@ -62,6 +45,7 @@ func franzProduce() {
 	if !isIdempotent {
 		options = append(options, kgo.DisableIdempotentWrite())
 	}
+	add(&options, "produce.timeout.ms", millis, kgo.ProduceRequestTimeout)
 	add(&options, "retries", number, kgo.RecordRetries)
 	add(&options, "delivery.timeout.ms", millis, kgo.RecordDeliveryTimeout)
 	add(&options, "linger.ms", millis, kgo.ProducerLinger)

@@ -1,0 +1,1 @@
+"""Situations that are drawn from a seed, and played with a real client and with its profile. ../README.md says how."""
