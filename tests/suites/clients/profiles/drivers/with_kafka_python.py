@@ -3,6 +3,7 @@
 import sys
 from contextlib import closing
 
+from brakes import BrakedConsumer, BrakedSelector
 from common import GROUP, TOPIC, brokers, commits, keywords, process, record, report, role, say
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
@@ -10,7 +11,7 @@ from kafka.errors import KafkaError
 
 
 def produce():
-    producer = KafkaProducer(bootstrap_servers=brokers.split(","), **keywords(KafkaProducer.DEFAULT_CONFIG))
+    producer = KafkaProducer(bootstrap_servers=brokers.split(","), selector=BrakedSelector, **keywords(KafkaProducer.DEFAULT_CONFIG))
     say("ready")
     for key, value in map(record, sys.stdin):
         try:
@@ -24,7 +25,7 @@ def produce():
 
 def consume():
     arguments = keywords(KafkaConsumer.DEFAULT_CONFIG, RoundRobinPartitionAssignor)
-    consumer = KafkaConsumer(TOPIC, bootstrap_servers=brokers.split(","), group_id=GROUP, **arguments)
+    consumer = BrakedConsumer(TOPIC, bootstrap_servers=brokers.split(","), group_id=GROUP, selector=BrakedSelector, **arguments)
     say("ready")
     with closing(consumer):
         for message in consumer:
