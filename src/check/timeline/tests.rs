@@ -70,6 +70,7 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
         }
         "sent" => sent,
         "acked" => acked,
+        "times-out" => ("producer-1", Failed { partition, value, error }),
         "begins" => ("supervisor", Phase(faultline_trace::Phase::Workload)),
         "ends" => ("supervisor", Phase(faultline_trace::Phase::FinalRead)),
         "starts" => (MEMBER, Process { process: 1 }),
@@ -133,6 +134,15 @@ fn a_producer_that_writes_elsewhere_has_no_outage_any_more() {
 fn a_partition_that_keeps_failing_is_down_although_others_work() {
     assert_eq!(outages("1 fails a 0, 2 written b 1, 10 fails a 2, 11 written b 3"), [[10]]);
     assert_eq!(outages("1 fails a 0, 3 written b 1, 30 fails a 2, 32 written b 3"), [[2, 2]]);
+}
+
+#[test]
+fn an_outage_continues_with_a_send_that_waits_long_for_its_outcome() {
+    let begun = "1 fails a 0, 2 written b 1, 3 sent a 2";
+    assert_eq!(outages(&format!("{begun}, 40 acked a 2")), [[39]]);
+    assert_eq!(outages(&format!("{begun}, 40 times-out a 2, 41 written b 3")), [[40]]);
+    assert_eq!(outages(&format!("{begun}, 4 acked a 2")), [[0; 0]; 0]);
+    assert_eq!(outages("1 fails a 0, 3 written b 1, 20 sent a 2, 25 acked a 2"), [[2, 5]]);
 }
 
 #[test]

@@ -8,9 +8,9 @@
 //! - A send without a partition counts for all partitions of its topic. If it fails so, it counts
 //!   until the next acknowledgement in that topic.
 //! - A failed send also counts until its producer's next acknowledgement in the topic, because the
-//!   producer may only be writing elsewhere. If the partition then fails again within
-//!   [`FAILS_AGAIN_WITHIN`], it was down in between, unless it or another partition that had failed
-//!   has acknowledged a record meanwhile.
+//!   producer may only be writing elsewhere. If the partition gets its next send within
+//!   [`FAILS_AGAIN_WITHIN`], and that send fails or has an outage too, it was down in between. That
+//!   does not hold if another partition that had failed has acknowledged a record meanwhile.
 //! - If no acknowledgement ever follows a failure, the outage ends with the last send that counts
 //!   for the partition.
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
@@ -166,8 +166,7 @@ struct Partition {
     acknowledged_at: Option<Time>,
     /// A send has failed here since its own last acknowledgement.
     is_in_doubt: bool,
-    /// The wait that another partition's acknowledgement has ended. The next failure
-    /// continues it.
+    /// The wait that another partition's acknowledgement has ended. The next send may continue it.
     suspended: Option<Range<Moment>>,
 }
 
@@ -192,6 +191,8 @@ struct Producer {
 struct OpenSend {
     wanted_at: Time,
     stage: Stage,
+    /// The start of that stage.
+    entered_at: Time,
 }
 
 #[derive(Clone, Copy)]
@@ -298,6 +299,7 @@ impl Writes {
             }
             TraceKind::Acked { partition, value, .. } => {
                 let partition = self.partition(machine, partition);
+                self.note_slow_acknowledgement(cause, value);
                 self.end(cause, value, Exit::Normal);
                 self.acknowledge(cause, partition);
             }
@@ -337,7 +339,7 @@ impl Writes {
             SendEvent::Overdue { value, due } => {
                 self.producer(machine)
                     .sends
-                    .insert(value, OpenSend { wanted_at: due, stage: Stage::Due });
+                    .insert(value, OpenSend { wanted_at: due, stage: Stage::Due, entered_at: due });
             }
         }
     }
@@ -360,24 +362,27 @@ impl Writes {
     /// Moves a send to its next stage. The new wait begins before the old one ends, so that they
     /// form one outage.
     fn enter(&mut self, cause: Cause, value: u64, next: Stage, exit: Exit) {
-        let new = OpenSend { wanted_at: cause.now.at, stage: Stage::Due };
+        let now = cause.now.at;
+        let new = OpenSend { wanted_at: now, stage: Stage::Due, entered_at: now };
         let send = self.producer(cause.machine).sends.entry(value).or_insert(new);
-        let previous = std::mem::replace(&mut send.stage, next);
+        let entered = OpenSend { wanted_at: send.wanted_at, stage: next, entered_at: now };
+        let previous = std::mem::replace(send, entered);
 
         if let Stage::Waits(target) = next {
             self.change(cause, target, |demand| demand.waiting += 1);
         }
-        self.leave(cause, previous, exit);
+        self.leave(cause, &previous, exit);
     }
 
     fn end(&mut self, cause: Cause, value: u64, exit: Exit) {
         if let Some(send) = self.producer(cause.machine).sends.remove(&value) {
-            self.leave(cause, send.stage, exit);
+            self.leave(cause, &send, exit);
         }
     }
 
     /// Withdraws the demand that a send had in a stage. A failure leaves a demand behind.
-    fn leave(&mut self, cause: Cause, stage: Stage, exit: Exit) {
+    fn leave(&mut self, cause: Cause, send: &OpenSend, exit: Exit) {
+        let stage = send.stage;
         let has_failed = exit == Exit::Failure;
         match stage {
             Stage::Waits(target) => self.change(cause, target, |demand| {
@@ -395,22 +400,28 @@ impl Writes {
             && has_failed
             && !self.producer(cause.machine).never_waits
         {
-            self.note_failure(cause.now, index);
+            // A send in an open transaction has not waited yet.
+            let waited_from =
+                if let Stage::Waits(_) = stage { send.entered_at } else { cause.now.at };
+            let partition = &mut self.partitions[index];
+            partition.is_in_doubt = true;
+            partition.resume(waited_from);
+            self.topics[partition.topic].has_doubts = true;
         }
     }
 
-    /// Puts a partition in doubt. If its last wait was suspended only lately, that wait continues.
-    fn note_failure(&mut self, now: Moment, index: usize) {
-        let partition = &mut self.partitions[index];
-        partition.is_in_doubt = true;
-        self.topics[partition.topic].has_doubts = true;
+    /// Lets a send that has had an outage of its own continue the suspended wait of its partition.
+    fn note_slow_acknowledgement(&mut self, cause: Cause, value: u64) {
+        let send = self.producer(cause.machine).sends.get(&value);
+        let Some(&OpenSend { stage: Stage::Waits(Target::Partition(index)), entered_at, .. }) =
+            send
+        else {
+            return;
+        };
 
-        let Some(Range { start: from, end }) = partition.suspended.take() else { return };
-        if now.since(end) <= FAILS_AGAIN_WITHIN
-            && let Some(current) = &mut partition.current
-        {
-            partition.outages.retain(|outage| outage.from < from);
-            current.from = from;
+        let partition = &mut self.partitions[index];
+        if cause.now.at.since(entered_at) > partition.limit {
+            partition.resume(entered_at);
         }
     }
 
@@ -434,7 +445,7 @@ impl Writes {
     /// 1. A send to partition 0 fails, so that partition is in doubt, and its wait continues.
     /// 2. Partition 1 acknowledges a record. The producer may only be writing there now, so this
     ///    suspends the wait of partition 0.
-    /// 3. Partition 0 soon fails again, and [`Writes::note_failure`] resumes its wait.
+    /// 3. Partition 0 soon gets another send, which fails too. [`Partition::resume`] joins both waits.
     ///
     /// If partition 1 was in doubt too, the trouble may be over, and no wait stays suspended.
     fn end_failures_beside(&mut self, cause: Cause, acknowledged: usize) {
@@ -581,6 +592,17 @@ impl Partition {
     fn wait_until(&self, Cause { now, machine }: Cause) -> Outage {
         let from = self.current.map_or(now, |outage| outage.from);
         Outage { partition: self.name, producer: machine, from, until: now }
+    }
+
+    /// Continues the suspended wait, if the send that began to wait at `sent_at` came soon after it.
+    fn resume(&mut self, sent_at: Time) {
+        let Some(Range { start: from, end }) = self.suspended.take() else { return };
+        if sent_at <= end.at + FAILS_AGAIN_WITHIN
+            && let Some(current) = &mut self.current
+        {
+            self.outages.retain(|outage| outage.from < from);
+            current.from = from;
+        }
     }
 
     /// Ends the current wait, and keeps it if it is long enough to be an outage.

@@ -1,5 +1,6 @@
 //! The cross-check on the write outage, and on latencies.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -202,7 +203,10 @@ impl Sends {
         // A failed wait lasts until the topic's next acknowledgement. It lasts longer in this case:
         // 1. A send to this partition fails.
         // 2. The topic acknowledges a record, but none of its failed partitions has recovered.
-        // 3. This partition fails again within ten seconds. The wait then lasts until that failure.
+        // 3. This partition gets a send within ten seconds, which fails or has an outage too. The
+        //    wait then lasts until the end of that send.
+        let limit = limit(config_of(run, producer).map(|config| config.linger).unwrap_or_default());
+        let by_end = BTreeMap::from_iter(own.iter().map(|wait| (wait.events.end, wait)));
         let end = |wait: &Wait| {
             if !wait.has_failed {
                 return Some(wait.events.end);
@@ -214,19 +218,18 @@ impl Sends {
             let next_ack = first_after(acks(wait.place.whole_topic()), wait.events.end);
             let Some(next_ack) = next_ack.filter(is_before_withdrawal) else { return withdrawal };
 
-            let next_failure = failures.get(&wait.place).and_then(|all| first_after(all, next_ack));
-            let next_failure = next_failure.filter(is_before_withdrawal);
-            let Some(next_failure) = next_failure else { return Some(next_ack) };
-
-            let gap = run.trace[next_failure].at.since(run.trace[next_ack].at);
+            let Some(own_failures) = failures.get(&wait.place) else { return Some(next_ack) };
             let recovery =
                 recoveries.get(wait.place.topic).and_then(|all| first_after(all, next_ack - 1));
-            let has_recovered = recovery.is_some_and(|recovery| recovery <= next_failure);
-            Some(if has_recovered || gap > Duration::from_secs(10) {
-                next_ack
-            } else {
-                next_failure
-            })
+            let outcomes = first_after(own_failures, next_ack).into_iter().chain(recovery);
+            let outcome = outcomes.min().filter(|at| *at > next_ack && is_before_withdrawal(at));
+            let Some(next) = outcome.and_then(|at| by_end.get(&at)) else { return Some(next_ack) };
+
+            let is_soon =
+                run.trace[next.events.start].at <= run.trace[next_ack].at + Duration::from_secs(10);
+            let is_in_trouble = next.has_failed || run.length(next.events.clone()) > limit;
+            let continues = next.place == wait.place && is_soon && is_in_trouble;
+            Some(if continues { next.events.end } else { next_ack })
         };
 
         let mut all = Vec::new();
@@ -252,9 +255,8 @@ impl Sends {
             }
             let ranges = ranges().map(|range| range.start.max(first)..range.end);
 
-            let linger = config_of(run, producer).map(|config| config.linger);
             for stretch in run.stretches(ranges, acks(partition)) {
-                if run.length(stretch.clone()) > limit(linger.unwrap_or_default()) {
+                if run.length(stretch.clone()) > limit {
                     all.push((partition, stretch));
                 }
             }
