@@ -79,6 +79,9 @@ causes! {
     Compacted: Settings("cleanup.policy=compact");
     RetryAppendedTwice: Settings("enable.idempotence=false");
     RetryOvertaken: Settings("enable.idempotence=false");
+    /// kafkajs gives the sequence of a failed attempt to its next send, which a leader may then
+    /// drop as a duplicate. The retry gets a new sequence (`sendMessages.js`).
+    SequenceReused: Settings("client=kafkajs");
     /// A leader accepts any sequence from a producer that it does not know, so a later batch can
     /// pass the first one despite idempotence (KAFKA-15591).
     FirstBatchOvertaken: Settings("max.in.flight.requests.per.connection > 1");
@@ -282,7 +285,10 @@ impl Cause {
             Cause::Expired => RecordDeletion,
             Cause::Compacted => Compaction,
             Cause::TopicDeleted | Cause::TopicRecreated => TopicDeletion,
-            Cause::RetryAppendedTwice | Cause::RetryOvertaken | Cause::FirstBatchOvertaken => Retry,
+            Cause::RetryAppendedTwice
+            | Cause::RetryOvertaken
+            | Cause::SequenceReused
+            | Cause::FirstBatchOvertaken => Retry,
             Cause::Resent | Cause::Resumed => Resend,
             Cause::NewProducerEpoch => NewProducerEpoch,
             Cause::ProducerForgotten => ProducerExpiry,

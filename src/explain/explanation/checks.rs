@@ -63,6 +63,7 @@ pub fn mode_of(cause: Cause) -> Option<Mode> {
         Cause::Compacted => CompactedBeforeRead,
         Cause::RetryAppendedTwice => RetryWithoutIdempotence,
         Cause::RetryOvertaken => RetryOvertaken,
+        Cause::SequenceReused => SequenceReused,
         Cause::FirstBatchOvertaken => FirstBatchOvertaken,
         Cause::Resent | Cause::Resumed => ApplicationSentAgain,
         Cause::ProducerForgotten => ProducerStateLost,

@@ -389,10 +389,12 @@ impl ExplanationBuilder<'_, '_> {
             None => return None,
         }
 
-        let is_idempotent = run
-            .workload(producer)
-            .and_then(Workload::producer_config)
-            .is_some_and(|config| config.enable_idempotence);
+        let config = run.workload(producer).and_then(Workload::producer_config);
+        if config.is_some_and(|config| config.reuses_sequences()) {
+            return Some(Mode::SequenceReused);
+        }
+
+        let is_idempotent = config.is_some_and(|config| config.enable_idempotence);
         // The retry does not show why idempotence has failed. The checker's ruling may.
         if is_idempotent { None } else { Some(retry_mode) }
     }

@@ -135,6 +135,7 @@ pub(crate) fn rpc_config(
         connection_setup_timeout: options.config.socket_connection_setup_timeout,
         connection_setup_timeout_max: options.config.socket_connection_setup_timeout_max,
         max_idle: idle_limit(options.config.connections_max_idle_ms),
-        discover_versions: false,
+        versions_timeout: None,
+        survives_timeouts: false,
     }
 }

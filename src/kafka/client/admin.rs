@@ -42,7 +42,8 @@ use super::by_topic::topic_entry;
 use super::delete_records::RecordsToDelete;
 use super::error::ClientError;
 use super::group_offsets::OffsetsToList;
-use super::metadata::{METADATA_VERSION, choose_node};
+use super::lookup::choose_node;
+use super::metadata::METADATA_VERSION;
 use super::reset_offsets::OffsetsToReset;
 use super::share_offsets::ShareProgress;
 use super::voters::VoterToChange;
@@ -328,7 +329,8 @@ impl Admin {
             connection_setup_timeout: CONNECTION_SETUP_TIMEOUT,
             connection_setup_timeout_max: CONNECTION_SETUP_TIMEOUT,
             max_idle: None,
-            discover_versions: true,
+            versions_timeout: Some(CONNECTION_SETUP_TIMEOUT),
+            survives_timeouts: false,
         };
         let mut rpc = RpcClient::new(rpc_config, world.rng("admin-rpc"));
         Admin {

@@ -32,6 +32,7 @@ mod delivery;
 mod error;
 mod group;
 mod group_offsets;
+mod lookup;
 mod metadata;
 mod partitioner;
 mod producer;

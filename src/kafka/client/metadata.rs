@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_config::MetadataRecovery;
+use faultline_config::{Lookups, MetadataRecovery};
 use faultline_protocol::mark::KafkaMark;
-use faultline_protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcError};
+use faultline_protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcError};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch};
 use faultline_world::{Endpoint, HostPort, Rng, Time};
 use indexmap::IndexMap;
@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use super::backoff::ExponentialBackoff;
 use super::error::is_invalid_metadata;
+use super::lookup::{Lookup, NodeChoice, choose_node};
 
 /// Metadata v12 has topic ids and leader epochs.
 pub(super) const METADATA_VERSION: i16 = 12;
@@ -106,8 +107,9 @@ pub(super) struct MetadataConfig {
     /// `metadata.recovery.strategy`
     pub recovery: MetadataRecovery,
     pub rebootstrap_trigger: Duration,
-    /// It does not wait for a connection that is being opened for another purpose.
-    pub asks_any_broker: bool,
+    pub lookups: Lookups,
+    /// A response without a leader for a partition leaves its last leader in place.
+    pub keeps_leaders: bool,
 }
 
 struct Node {
@@ -131,8 +133,7 @@ pub(super) struct Metadata {
     last_success: Option<Time>,
     /// The start of the current run of unsuccessful attempts (`metadataAttemptStartMs`).
     attempts_since: Option<Time>,
-    /// The last broker to which it has connected for metadata, if it asks any broker.
-    asked: Option<PeerId>,
+    lookup: Lookup,
     failed_attempts: u32,
     /// The number of consecutive responses without a new leader epoch.
     equivalent_responses: u32,
@@ -149,6 +150,7 @@ impl Metadata {
     pub fn new(config: MetadataConfig, bootstrap: Vec<PeerId>, rng: Rng) -> Metadata {
         assert!(!bootstrap.is_empty(), "a client needs bootstrap servers");
         Metadata {
+            lookup: Lookup::new(config.lookups),
             config,
             rng,
             bootstrap,
@@ -160,7 +162,6 @@ impl Metadata {
             topics_requested: 0,
             last_success: None,
             attempts_since: None,
-            asked: None,
             failed_attempts: 0,
             equivalent_responses: 0,
             attempts_allow_at: Time::ZERO,
@@ -331,15 +332,8 @@ impl Metadata {
             choice = self.choose_node(now, start, rpc);
         }
 
-        // franz-go takes the brokers in turn (`Client.broker`), so a dead leader cannot hold it up.
-        let is_connecting = |peer: &PeerId| rpc.link_state(*peer) == LinkState::Connecting;
-        if self.config.asks_any_broker && !self.asked.as_ref().is_some_and(is_connecting) {
-            let mut others = self.nodes();
-            others.retain(|peer| !is_connecting(peer));
-            if let NodeChoice::Connect(peer) = choose_node(now, &others, start, rpc) {
-                self.asked = Some(peer);
-                choice = NodeChoice::Connect(peer);
-            }
+        if let Some(own) = self.lookup.choose(now, &self.nodes(), start, rpc) {
+            choice = own;
         }
 
         self.wake_at = match choice.or_connect(now, rpc, net) {
@@ -406,6 +400,7 @@ impl Metadata {
         rpc: &mut RpcClient<T>,
     ) {
         self.in_progress = false;
+        self.lookup.end(result.is_ok());
         let response = result.ok().and_then(|reply| reply.decode::<MetadataRequest>().ok());
         match response {
             // A response without brokers is no usable metadata (`handleSuccessfulResponse`).
@@ -472,7 +467,9 @@ impl Metadata {
         self.failed_attempts = 0;
         self.equivalent_responses += 1;
 
-        self.brokers.clear();
+        let leaders = self.topics.values().flat_map(|topic| &topic.partitions);
+        let is_leader = |id: &BrokerId| leaders.clone().any(|known| known.leader == Some(*id));
+        self.brokers.retain(|id, _| self.config.keeps_leaders && is_leader(id));
         for broker in &response.brokers {
             let address =
                 HostPort::new(broker.host.as_str(), u16::try_from(broker.port).unwrap_or(0));
@@ -512,8 +509,11 @@ impl Metadata {
         topic.partitions = vec![PartitionMetadata::UNKNOWN; usize::try_from(count).unwrap_or(0)];
         for partition in &new.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
-            let (metadata, has_changed) =
+            let (mut metadata, has_changed) =
                 latest(topic, index, old.get(index), partition, is_recreated);
+            if self.config.keeps_leaders && metadata.leader.is_none() {
+                metadata.leader = old.get(index).and_then(|old| old.leader);
+            }
             topic.partitions[index] = metadata;
             if has_changed {
                 self.equivalent_responses = 0;
@@ -568,78 +568,6 @@ fn latest(
     )
 }
 
-pub(super) enum NodeChoice {
-    Ready(PeerId),
-    /// A connection is being opened, and the caller waits for it.
-    Connecting,
-    Connect(PeerId),
-    Blocked {
-        until: Time,
-    },
-}
-
-impl NodeChoice {
-    /// Returns the peer if it is ready, and starts to connect if that is needed. The error is the
-    /// time to try again, or `None` if an event will report the outcome of a connection attempt.
-    pub fn or_connect<T>(
-        self,
-        now: Time,
-        rpc: &mut RpcClient<T>,
-        net: &mut Endpoint,
-    ) -> Result<PeerId, Option<Time>> {
-        match self {
-            NodeChoice::Ready(peer) => Ok(peer),
-            NodeChoice::Connecting => Err(None),
-            NodeChoice::Connect(peer) => {
-                rpc.connect(now, peer, net);
-                Err(None)
-            }
-            NodeChoice::Blocked { until } => Err(Some(until)),
-        }
-    }
-}
-
-/// Prefers the ready connection with the fewest requests in flight, then one that is being opened,
-/// then a new one (`NetworkClient.leastLoadedNode`). The search begins at `start`.
-pub(super) fn choose_node<T>(
-    now: Time,
-    nodes: &[PeerId],
-    start: usize,
-    rpc: &RpcClient<T>,
-) -> NodeChoice {
-    let mut ready: Option<PeerId> = None;
-    let mut is_connecting = false;
-    let mut connectable: Option<(Time, PeerId)> = None;
-    let mut blocked_until: Option<Time> = None;
-
-    for i in 0..nodes.len() {
-        let node = nodes[(start + i) % nodes.len()];
-        match rpc.link_state(node) {
-            LinkState::Ready => {
-                if ready.is_none_or(|best| rpc.in_flight(node) < rpc.in_flight(best)) {
-                    ready = Some(node);
-                }
-            }
-            LinkState::Connecting => is_connecting = true,
-            LinkState::Down { retry_at } if retry_at <= now => {
-                if connectable.is_none_or(|(best, _)| retry_at < best) {
-                    connectable = Some((retry_at, node));
-                }
-            }
-            LinkState::Down { retry_at } => {
-                blocked_until = Some(blocked_until.map_or(retry_at, |until| until.min(retry_at)));
-            }
-        }
-    }
-
-    match (ready, connectable) {
-        (Some(peer), _) => NodeChoice::Ready(peer),
-        (None, _) if is_connecting => NodeChoice::Connecting,
-        (None, Some((_, peer))) => NodeChoice::Connect(peer),
-        (None, None) => NodeChoice::Blocked { until: blocked_until.unwrap_or(now) },
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use faultline_protocol::rpc::RpcConfig;
@@ -663,7 +591,8 @@ pub(super) mod tests {
             connection_setup_timeout: Duration::from_secs(10),
             connection_setup_timeout_max: Duration::from_secs(30),
             max_idle: None,
-            discover_versions: false,
+            versions_timeout: None,
+            survives_timeouts: false,
         };
         RpcClient::new(config, Rng::seed_from_u64(1))
     }
@@ -705,7 +634,8 @@ pub(super) mod tests {
             request_timeout: Duration::from_secs(30),
             recovery: MetadataRecovery::Rebootstrap,
             rebootstrap_trigger: Duration::from_secs(300),
-            asks_any_broker: false,
+            lookups: Lookups::LeastLoaded,
+            keeps_leaders: false,
         };
         let mut metadata = Metadata::new(config, bootstrap, Rng::seed_from_u64(1));
         metadata.add_topic(&topic_name());

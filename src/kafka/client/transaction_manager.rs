@@ -383,6 +383,15 @@ impl TransactionManager {
         state
     }
 
+    /// Makes the sequence of the only batch in flight the next one again.
+    pub fn take_back(&mut self, key: PartitionKey, state: ProducerState) {
+        let entry = self.entry_mut(key);
+        entry.in_flight.retain(|batch| batch.state != state);
+        if entry.producer == state.producer && entry.in_flight.is_empty() {
+            entry.next_sequence = state.base_sequence;
+        }
+    }
+
     /// Replaces an oversized batch with its parts. Each part is given by its state and record
     /// count.
     pub fn split(

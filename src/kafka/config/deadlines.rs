@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use crate::{Connects, ConsumerConfig, Deadlines, ProducerConfig, Trait};
+use crate::{
+    ClientProfile, Connects, ConsumerConfig, Deadlines, Handshakes, ProducerConfig, Trait,
+};
 
 /// A JoinGroup times out this long after the rebalance timeout (`JOIN_GROUP_TIMEOUT_LAPSE`).
 pub const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
@@ -15,6 +17,23 @@ const FETCH_RESPONSE_TIME: Duration = Duration::from_secs(1);
 
 /// kafka-go's `PartitionWatchInterval`.
 const PARTITION_WATCH_INTERVAL: Duration = Duration::from_secs(5);
+
+impl ClientProfile {
+    /// How long a client waits for the API versions on a new connection. A frozen broker accepts
+    /// the connection, and then uses this time up.
+    pub fn versions_timeout(&self, request: Duration, connection: Duration) -> Duration {
+        match self.handshakes {
+            Handshakes::AsConnection => connection,
+            Handshakes::AsRequest => request,
+            // sarama asks twice, and then sends its request anyway (`Broker.Open`).
+            Handshakes::ThreeRequests => request * 3,
+            // librdkafka's `api.version.request.timeout.ms`
+            Handshakes::TenSeconds => Duration::from_secs(10).min(request).min(connection),
+            // Half of kafka-python's `api_version_auto_timeout_ms`
+            Handshakes::OneSecond => Duration::from_secs(1),
+        }
+    }
+}
 
 impl ProducerConfig {
     /// The timeout inside a Produce request, after which the leader stops waiting for followers.

@@ -42,8 +42,8 @@ pub use catalogue::{
 pub use deadlines::JOIN_TIMEOUT_LAPSE;
 pub use features::MetadataVersion;
 pub use profile::{
-    Buffers, ClientProfile, Commits, Connects, Deadlines, Heartbeats, OutOfRange, RetryCounts,
-    Stores, Trait, WithoutCoordinator, to_java,
+    Buffers, ClientProfile, Commits, Connects, Deadlines, Handshakes, Heartbeats, Lookups,
+    OutOfRange, RetryCounts, Stores, Trait, WithoutCoordinator, to_java,
 };
 pub use share::{ShareBounds, ShareCoordinatorConfig, ShareGroupConfig, ShareOffsetReset};
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};

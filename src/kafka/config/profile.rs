@@ -59,6 +59,22 @@ behaviours! {
         Fixed = "fixed", "its connection timeout";
         AsRequest = "as-request", "its request timeout";
     }
+    /// The time that a broker has for the first response on a new connection.
+    Handshakes {
+        AsConnection = "as-connection", "its connection timeout";
+        AsRequest = "as-request", "its request timeout";
+        ThreeRequests = "three-requests", "three request timeouts";
+        TenSeconds = "ten-seconds", "10 s";
+        OneSecond = "one-second", "1 s";
+    }
+    /// The broker that a client asks for metadata.
+    Lookups {
+        LeastLoaded = "least-loaded", "the least busy one that it is connected or connecting to";
+        IdleFirst = "idle-first", "an idle one that it is connected to, or else the least busy one";
+        Connected = "connected", "any that it is connected to, or else another";
+        Idlest = "idlest", "the least busy one, connected or not";
+        Any = "any", "any, connected or not";
+    }
     /// What fills the buffer of a producer.
     Buffers {
         Batches = "batches", "a whole batch.size for each batch";
@@ -87,11 +103,16 @@ behaviours! {
         Always = "always", "continue";
         BetweenRecords = "between-records", "are sent only between two records";
     }
-    /// What a classic member does once it has lacked a coordinator for a whole session.
+    /// What a classic member does when its coordinator fails. Each reaction also follows a whole
+    /// session without a coordinator.
     WithoutCoordinator {
         Continues = "continues", "keeps consuming";
         Waits = "waits", "waits";
-        LosesPartitions = "loses-partitions", "loses its partitions";
+        CommitsAndRejoins = "commits-and-rejoins", "waits, commits, and joins as a new member";
+        RejoinsAfterRetry = "rejoins-after-retry", "rejoins when a heartbeat fails twice";
+        RejoinsIfMoved = "rejoins-if-moved", "rejoins if another broker has taken over";
+        RejoinsAtOnce = "rejoins-at-once", "rejoins when a heartbeat fails, and as a new member if \
+            that fails too";
     }
     /// The reaction of a consumer to OFFSET_OUT_OF_RANGE.
     OutOfRange {
@@ -119,8 +140,16 @@ behaviours! {
         RetriesInOrder = "retries-in-order", "sends failed batches again in their first order";
         RejoinsInBackground = "rejoins-in-background", "takes part in a rebalance while its \
             application works";
-        AsksAnyBroker = "asks-any-broker", "asks another broker for metadata while it is still \
-            connecting to a leader";
+        ConnectsInAttempt = "connects-in-attempt", "gives a batch to its leader before there is a \
+            connection";
+        SendsEachAlone = "sends-each-alone", "retries each send by itself, and gives each attempt a \
+            new sequence";
+        SurvivesTimeouts = "survives-timeouts", "keeps its connection and its metadata after a \
+            request has timed out";
+        OverlapsCommits = "overlaps-commits", "commits in the background while another commit is \
+            under way";
+        RefreshesWithCoordinator = "refreshes-with-coordinator", "asks for metadata when it loses \
+            its coordinator";
         FitsTransaction = "fits-transaction", "with transactions, takes its request and delivery \
             timeouts from transaction.timeout.ms, and rejects longer ones";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";
@@ -142,6 +171,8 @@ pub struct ClientProfile {
     pub retry_counts: RetryCounts,
     pub deadlines: Deadlines,
     pub connects: Connects,
+    pub handshakes: Handshakes,
+    pub lookups: Lookups,
     pub buffers: Buffers,
     pub stores: Stores,
     pub commits: Commits,
@@ -233,6 +264,8 @@ impl ClientProfile {
             retry_counts: RetryCounts::read(word("retry-counts")),
             deadlines: Deadlines::read(word("deadlines")),
             connects: Connects::read(word("connects")),
+            handshakes: Handshakes::read(word("handshakes")),
+            lookups: Lookups::read(word("lookups")),
             buffers: Buffers::read(word("buffers")),
             stores: Stores::read(word("stores")),
             commits: Commits::read(word("commits")),
@@ -457,6 +490,20 @@ impl PartialEq for ClientProfile {
 impl fmt::Debug for ClientProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
+    }
+}
+
+impl ProducerConfig {
+    /// Whether each record is retried by itself, so that later ones pass it. An application awaits
+    /// its sends within a transaction.
+    pub fn sends_each_alone(&self) -> bool {
+        self.client.is(Trait::SendsEachAlone) && self.transactional_id.is_empty()
+    }
+
+    /// Whether it is idempotent, but gives the sequence of a failed attempt to the next send
+    /// (`sendMessages.js` in kafkajs).
+    pub fn reuses_sequences(&self) -> bool {
+        self.enable_idempotence && self.sends_each_alone()
     }
 }
 

@@ -6,7 +6,7 @@
 //! clients.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -42,9 +42,11 @@ pub struct RpcConfig {
     pub connection_setup_timeout_max: Duration,
     /// `connections.max.idle.ms`, see [`idle_limit`].
     pub max_idle: Option<Duration>,
-    /// Ask for the peer's API versions before the first request, as clients do
-    /// (`NetworkClient.discoverBrokerVersions`).
-    pub discover_versions: bool,
+    /// How long it waits for the peer's API versions, if it asks for them before the first request
+    /// as clients do (`NetworkClient.discoverBrokerVersions`).
+    pub versions_timeout: Option<Duration>,
+    /// A request that times out leaves its connection open, and its late response is dropped.
+    pub survives_timeouts: bool,
 }
 
 /// Reads `connections.max.idle.ms`. Java writes -1 for no limit, librdkafka 0, and many users a
@@ -174,6 +176,8 @@ struct Peer<T> {
     /// The timeout of the queued requests, which restarts when the connection is ready.
     timeout_once_ready: Option<Duration>,
     in_flight: VecDeque<InFlight<T>>,
+    /// The correlation ids of the requests that have timed out on this connection.
+    abandoned: BTreeSet<i32>,
     /// No request in flight has an earlier deadline than the one before it. That is the usual case,
     /// in which the next deadline is known without a look at thousands of requests.
     are_deadlines_sorted: bool,
@@ -320,6 +324,7 @@ impl<T> RpcClient<T> {
             timeout_once_ready: None,
             queued: VecDeque::new(),
             in_flight: VecDeque::new(),
+            abandoned: BTreeSet::new(),
             are_deadlines_sorted: true,
         });
         PeerId(self.peers.len() - 1)
@@ -552,18 +557,18 @@ impl<T> RpcClient<T> {
     #[cold]
     fn on_connected(&mut self, now: Time, index: usize, conn: ConnId, net: &mut Endpoint) {
         self.peers[index].failed_connects = 0;
-        if !self.config.discover_versions {
+        let Some(timeout) = self.config.versions_timeout else {
             self.peers[index].link = Link::Ready { conn };
             self.peers[index].failures = 0;
             return;
-        }
+        };
 
         let correlation_id = self.correlation_id();
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("faultline"))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
         net.send(conn, wire::encode_request(&request, 3, correlation_id, &self.config.client_id));
-        let deadline = now + self.config.connection_setup_timeout;
+        let deadline = now + timeout;
         self.peers[index].link = Link::Negotiating { conn, correlation_id, deadline };
     }
 
@@ -588,6 +593,11 @@ impl<T> RpcClient<T> {
             if !is_ready {
                 self.drop_link(now, index, net, out);
             }
+            return;
+        }
+
+        let was_abandoned = received.is_some_and(|id| peer.abandoned.remove(&id));
+        if was_abandoned {
             return;
         }
 
@@ -669,6 +679,12 @@ impl<T> RpcClient<T> {
         let queued = peer.queued.iter().map(|request| (request.deadline, request.timeout));
         if let Some((_, timeout)) = sent.chain(queued).find(|(deadline, _)| *deadline <= now) {
             self.timeouts.push(Limit::RequestTimeout.after(timeout).about(&peer.address.host));
+        } else if let (Link::Negotiating { .. }, Some(timeout)) =
+            (&peer.link, self.config.versions_timeout)
+            && has_expired
+            && timeout != self.config.connection_setup_timeout
+        {
+            self.timeouts.push(Limit::RequestTimeout.after(timeout).about(&peer.address.host));
         } else if has_expired && !matches!(peer.link, Link::Ready { .. }) {
             let timeout = self.config.connection_setup_timeout;
             self.timeouts.push(Limit::ConnectionTimeout.after(timeout).about(&peer.address.host));
@@ -676,6 +692,7 @@ impl<T> RpcClient<T> {
 
         for request in std::mem::take(&mut peer.in_flight) {
             if request.deadline <= now {
+                peer.abandoned.insert(request.correlation_id);
                 let result = Err(RpcError::TimedOut { sent: true });
                 out.push(Completion { peer: id, tag: request.tag, result });
             } else {
@@ -691,7 +708,7 @@ impl<T> RpcClient<T> {
             }
         }
 
-        if overdue || has_expired {
+        if has_expired || (overdue && !self.config.survives_timeouts) {
             self.drop_link(now, index, net, out);
         }
     }
@@ -727,6 +744,7 @@ impl<T> RpcClient<T> {
         let id = PeerId(index);
         let peer = &mut self.peers[index];
         peer.versions.clear();
+        peer.abandoned.clear();
         peer.timeout_once_ready = None;
 
         let sent = peer.in_flight.drain(..).map(|r| (r.tag, true));

@@ -156,7 +156,8 @@ impl Cluster {
             connection_setup_timeout: self.timeout,
             connection_setup_timeout_max: self.timeout,
             max_idle: None,
-            discover_versions: true,
+            versions_timeout: Some(self.timeout),
+            survives_timeouts: false,
         };
         let rpc = RpcClient::new(config, self.world.rng("cluster"));
         let world = self.world.clone();

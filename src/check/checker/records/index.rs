@@ -69,11 +69,12 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Whether a client's retry can write a record twice.
-    fn may_repeat(&self, client: Name) -> bool {
-        self.state.settings.client_is(client, |producer| {
-            !producer.is_idempotent && producer.acks != Some(Acks::Zero)
-        })
+    /// Why a client's retry can write a record twice or late, if it can. `usual` is the cause
+    /// without idempotence.
+    fn cause_of_retry(&self, client: Name, usual: Cause) -> Option<Cause> {
+        let producer = self.state.settings.clients.get(&client)?;
+        let may_repeat = !producer.is_idempotent && producer.acks != Some(Acks::Zero);
+        if may_repeat { Some(producer.cause_of_retry(usual)) } else { None }
     }
 
     /// `settled` has the send of each client's last acknowledged record.
@@ -94,8 +95,8 @@ impl<'a> Checker<'a> {
             }
             Fact::InDoubt(value) => {
                 let record = Subject::Record(log.id, value);
-                if self.may_repeat(client) {
-                    self.exemptions.begin(now, Order, record, Cause::RetryOvertaken);
+                if let Some(cause) = self.cause_of_retry(client, Cause::RetryOvertaken) {
+                    self.exemptions.begin(now, Order, record, cause);
                 }
             }
             Fact::Committed(offset) => {
@@ -113,16 +114,16 @@ impl<'a> Checker<'a> {
         match *fact {
             BatchFact::Sent { crc, broker, ref values } => {
                 let is_retry = !log.sent.insert(crc);
-                let may_repeat = self.may_repeat(machine);
+                let cause = self.cause_of_retry(machine, Cause::RetryAppendedTwice);
                 for (index, value) in (0..).zip(&self.state.journal.values[values.clone()]) {
-                    if may_repeat
+                    if let Some(cause) = cause
                         && self.namesakes(id, *value).any(|known| !known.attempts.is_empty())
                     {
                         self.exemptions.begin(
                             now,
                             NoDuplicates,
                             Subject::Record(id, *value),
-                            Cause::RetryAppendedTwice,
+                            cause,
                         );
                     }
                     let log = self.logs.get_mut(&partition).expect("the caller has added it");

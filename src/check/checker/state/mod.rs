@@ -172,6 +172,7 @@ impl ClusterState {
             TraceKind::BatchRetried { partition, crc, error, .. } => {
                 self.check_timeout(machine, *partition, *crc, *error);
                 self.batch_retried(*partition, *crc, *error);
+                self.attempt_failed(machine, *partition);
             }
             TraceKind::Failed { error, .. } => {
                 self.note_error(machine, error.code());

@@ -44,7 +44,7 @@ topic = [
     { name = "other", partitions = 9, replication-factor = 3, config = { <other> } },
 ]
 workload = [
-    { kind = "produce", topic = "orders", records = 9, acks = "all", config = { <p1> } },
+    { kind = "produce", topic = "orders", records = 9, acks = "all", <writer>, config = { <p1> } },
     { kind = "produce", topic = "orders", records = 9, acks = "1", config = { <p2> } },
     { kind = "produce", topic = "orders", records = 9, acks = "0", config = { <p3> } },
     { kind = "produce", topic = "orders", records = 9, acks = "all", config = { <p4> } },
@@ -107,7 +107,7 @@ const START: &str = r#"
     set c1 auto.offset.reset "earliest"; set c2 auto.offset.reset "earliest"; set c3 auto.offset.reset "earliest"
     set c3 isolation.level "read_committed"; set copier commit "transaction"; set reader client "java"
     set c5 share.auto.offset.reset "earliest"; set c5 share.delivery.count.limit 3
-    set network latency "200us..500us"
+    set writer client "java"; set network latency "200us..500us"
     unfence 1; unfence 2; unfence 3; unfence 4; b1234 registered 1; phase workload"#;
 
 /// Checks every version of a golden test, and that they reach these marks.

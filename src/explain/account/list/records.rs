@@ -102,7 +102,10 @@ impl List<'_> {
         let mut retried = Vec::new();
         for (case, evidence) in anomalies.evidence(anomaly).iter().enumerate() {
             let ruling = rulings.on_anomaly(anomaly, evidence);
-            if matches!(ruling.cause(), Some(Cause::RetryOvertaken | Cause::NewProducerEpoch)) {
+            if matches!(
+                ruling.cause(),
+                Some(Cause::RetryOvertaken | Cause::SequenceReused | Cause::NewProducerEpoch)
+            ) {
                 retried.push((case, evidence, ruling));
             }
         }

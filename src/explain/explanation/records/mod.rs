@@ -65,7 +65,8 @@ impl ExplanationBuilder<'_, '_> {
             (_, _, None) if record.acked().is_none() => self.decide_never_appended(value, producer),
             (_, _, None) => {
                 self.note_no_append(value);
-                None
+                let is_reused = ruling.cause() == Some(Cause::SequenceReused);
+                if is_reused { Some(Mode::SequenceReused) } else { None }
             }
         };
         self.apply_ruling(ruling, mode)

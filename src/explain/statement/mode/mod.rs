@@ -345,6 +345,11 @@ modes! {
         costs: [BelowMinIsr],
         words: ["max.in.flight.requests.per.connection", "out of order", "ordering", "retries"],
     }
+    SequenceReused {
+        scenario: "kafkajs-reuses-sequence",
+        prevents: [JavaClient],
+        words: ["kafkajs", "idempotent", "concurrent sends", "DUPLICATE_SEQUENCE_NUMBER"],
+    }
     KeyInSeveralPartitions {
         scenario: "two-partitioners",
         prevents: [DefaultPartitioner],

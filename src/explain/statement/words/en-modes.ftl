@@ -211,6 +211,11 @@ mode-retry-overtaken = retry overtaken
     .rule = With several requests in flight, only the sequence numbers of an idempotent producer keep them in order.
     .fix = Enable idempotence.
 
+mode-sequence-reused = sequence number used twice
+    .rule = When an attempt fails, kafkajs gives its sequence number to the next send, and the retry gets a new one.
+        So a leader may drop that send as a duplicate, and append the retry late or twice.
+    .fix = Await each send before the next, or write with another client.
+
 mode-key-in-several-partitions = key in several partitions
     .rule = Kafka keeps the order only within a partition. A key moves when the number of partitions changes, or when
         producers hash it differently.

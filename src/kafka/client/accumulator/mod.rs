@@ -4,7 +4,7 @@
 mod buffer;
 mod producer_batch;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -112,6 +112,9 @@ pub(crate) struct RecordAccumulator {
     topics: IndexMap<TopicName, TopicQueues, FxBuildHasher>,
     /// The number of batches in the queues of all partitions.
     queued: usize,
+    /// The batches that back off outside their queues, by the end of that wait and a serial number.
+    aside: BTreeMap<(Time, u64), ProducerBatch>,
+    next_aside: u64,
     rng: Rng,
     /// The emptied buffers of encoded batches, kept for reuse.
     spare_records: Vec<Vec<u8>>,
@@ -137,6 +140,8 @@ impl RecordAccumulator {
             buffer,
             topics: IndexMap::default(),
             queued: 0,
+            aside: BTreeMap::new(),
+            next_aside: 0,
             rng,
             spare_records: Vec::new(),
             retries_in_order: false,
@@ -328,21 +333,23 @@ impl RecordAccumulator {
     }
 
     /// The oldest queued batch of each partition, with the name of its topic, and whether others
-    /// follow it.
+    /// follow it. The next retry of those that were set aside comes last.
     pub fn first_batches(&self) -> impl Iterator<Item = (&TopicName, &ProducerBatch, bool)> {
-        self.topics.iter().flat_map(|(name, queues)| {
+        let queued = self.topics.iter().flat_map(|(name, queues)| {
             queues.partitions.iter().filter_map(move |queue| {
                 Some((name, queue.batches.front()?, queue.batches.len() > 1))
             })
-        })
+        });
+        let next_retry = self.aside.values().take(1);
+        queued.chain(next_retry.map(|batch| (self.topic_name(batch.topic), batch, false)))
     }
 
     /// Counts a failure for the first batch of each partition that is due, and for which `error`
     /// has a reason not to send it. Returns the batches that have no retry left, and the time of
     /// the next count.
     ///
-    /// The batches that were in flight with it use up their retries in the same time, because each
-    /// send of kafkajs has its own `retrier`. They fail in the order of the queue.
+    /// The batches that were in flight with it use up their retries in the same time. They fail in
+    /// the order of the queue.
     pub fn count_unreachable(
         &mut self,
         now: Time,
@@ -435,6 +442,8 @@ impl RecordAccumulator {
                 records.clear();
                 self.spare_records.push(records);
             }
+        } else if let Some(producer) = producer {
+            batch.reassign(producer);
         }
 
         let encoded = batch.encoded.clone();
@@ -449,13 +458,39 @@ impl RecordAccumulator {
     /// that were in flight together return in reverse order, as in Kafka. With it they are sorted
     /// by sequence (`insertInSequenceOrder`).
     pub fn reenqueue(&mut self, now: Time, mut batch: ProducerBatch) {
+        self.begin_backoff(now, &mut batch);
+        self.enqueue_again(batch);
+    }
+
+    /// Lets a batch back off outside its queue, so that later batches pass it.
+    pub fn set_aside(&mut self, now: Time, mut batch: ProducerBatch) {
+        self.begin_backoff(now, &mut batch);
+        self.aside.insert((now + batch.backoff, self.next_aside), batch);
+        self.next_aside += 1;
+    }
+
+    fn begin_backoff(&mut self, now: Time, batch: &mut ProducerBatch) {
         assert!(!batch.encoded.is_empty(), "only what was sent is sent again");
         let earlier = batch.attempts.max(batch.retries_used.saturating_sub(1));
         batch.backoff = self.retry_backoff.after(earlier, &mut self.rng);
         batch.counts_again_at = now + batch.backoff;
         batch.attempts += 1;
         batch.last_attempt = now;
-        self.enqueue_again(batch);
+    }
+
+    /// The time at which the next batch that was set aside returns to its queue.
+    pub fn next_retry_at(&self) -> Option<Time> {
+        self.aside.keys().next().map(|(at, _)| *at)
+    }
+
+    /// Puts the batches that were set aside until now at the ends of their queues.
+    pub fn wake_retries(&mut self, now: Time) {
+        while let Some(due) = self.aside.first_entry().filter(|first| first.key().0 <= now) {
+            let batch = due.remove();
+            let queue = queue_mut(&mut self.topics[batch.topic].partitions, batch.partition);
+            queue.batches.push_back(batch);
+            self.queued += 1;
+        }
     }
 
     /// Splits an oversized batch and puts the parts, with no attempts, at the front of the
@@ -547,7 +582,8 @@ impl RecordAccumulator {
     pub fn take_all(&mut self) -> Vec<ProducerBatch> {
         self.queued = 0;
         let queues = self.topics.values_mut().flat_map(|topic| topic.partitions.iter_mut());
-        queues.flat_map(|queue| std::mem::take(&mut queue.batches)).collect()
+        let queued = queues.flat_map(|queue| std::mem::take(&mut queue.batches));
+        std::mem::take(&mut self.aside).into_values().chain(queued).collect()
     }
 }
 

@@ -123,7 +123,10 @@ pub(super) fn rpc_config(config: &ConsumerConfig) -> RpcConfig {
         connection_setup_timeout,
         connection_setup_timeout_max,
         max_idle: idle_limit(config.connections_max_idle_ms),
-        discover_versions: true,
+        versions_timeout: Some(
+            config.client.versions_timeout(config.request_timeout, connection_setup_timeout),
+        ),
+        survives_timeouts: config.client.is(Trait::SurvivesTimeouts),
     }
 }
 
@@ -134,7 +137,8 @@ pub(super) fn metadata_config(config: &ConsumerConfig) -> MetadataConfig {
         request_timeout: config.request_timeout,
         recovery: config.metadata_recovery_strategy,
         rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
-        asks_any_broker: config.client.is(Trait::AsksAnyBroker),
+        lookups: config.client.lookups,
+        keeps_leaders: false,
     }
 }
 
@@ -358,7 +362,7 @@ impl Consumer {
     pub fn take_limits(&mut self) -> Vec<LimitEvent> {
         let named =
             |event| with_own_setting(event, self.config.client, self.config.request_timeout);
-        self.rpc.take_timeouts().map(named).collect()
+        self.rpc.take_timeouts().filter_map(named).collect()
     }
 
     pub fn take_group_errors(&mut self) -> Vec<GroupError> {

@@ -2,6 +2,7 @@
 //! (`AbstractCoordinator`, and the rebalance half of `ConsumerCoordinator`).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_config::{Assignor, ConsumerConfig, Heartbeats, WithoutCoordinator};
@@ -9,7 +10,7 @@ use faultline_protocol::defect::Defect;
 use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::Limit;
 use faultline_protocol::rpc::{PeerId, Reply};
-use faultline_protocol::{ErrorCode, TopicPartition, millis_of};
+use faultline_protocol::{BrokerId, ErrorCode, TopicPartition, millis_of};
 use faultline_world::Time;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
@@ -32,6 +33,10 @@ const JOIN_GROUP_VERSION: i16 = 9;
 const SYNC_GROUP_VERSION: i16 = 5;
 const HEARTBEAT_VERSION: i16 = 4;
 const LEAVE_GROUP_VERSION: i16 = 5;
+/// kafka-go's `JoinGroupBackoff`.
+const JOIN_BACKOFF: Duration = Duration::from_secs(5);
+/// kafkajs retries a commit at its old coordinator five times before it rejoins (`Runner`).
+const OLD_COORDINATOR_RETRIES: Duration = Duration::from_millis(9_300);
 const PROTOCOL_TYPE: &str = "consumer";
 
 /// `AbstractCoordinator.MemberState`
@@ -85,6 +90,12 @@ struct Heartbeat {
     answered_at: Time,
     /// The member has had no response for a whole session, and its library then stops consuming.
     is_cut_off: bool,
+    /// The heartbeats in a row that have got no response.
+    failures: u32,
+    /// The commit that a member which was cut off makes before it joins as a new one.
+    last_commit: Option<CommitId>,
+    /// The coordinator at which the member has joined.
+    coordinator: Option<BrokerId>,
 }
 
 impl Heartbeat {
@@ -92,6 +103,7 @@ impl Heartbeat {
         self.session_from = now;
         self.answered_at = now;
         self.is_cut_off = false;
+        self.failures = 0;
     }
 }
 
@@ -165,6 +177,11 @@ impl Membership for ClassicMembership {
             return None;
         }
 
+        if self.is_about_to_lapse(cx) {
+            self.commit_and_lapse(step, cx, commits);
+            return None;
+        }
+
         self.needs_rejoin |= self.state == State::Stable && self.is_assignment_outdated(step, cx);
         match self.rebalance.take() {
             Some(Rebalance::Synced(assignment)) => self.on_join_complete(step, cx, assignment),
@@ -199,8 +216,10 @@ impl Membership for ClassicMembership {
             self.miss_coordinator(step.now, cx);
             return None;
         };
-        let watches_session = cx.config.client.heartbeats != Heartbeats::BetweenRecords;
-        if watches_session
+        if self.is_about_to_lapse(cx) {
+            return None;
+        }
+        if cx.watches_coordinator()
             && cx
                 .network
                 .check_due(step.now, self.heartbeat.session_from + cx.config.session_timeout)
@@ -262,8 +281,15 @@ impl Membership for ClassicMembership {
         self.needs_rejoin = true;
     }
 
-    fn on_coordinator_found(&mut self, now: Time) {
+    fn on_coordinator_found(&mut self, now: Time, cx: &mut Context) {
         self.heartbeat.session_from = now;
+
+        let has_moved = self.heartbeat.coordinator != cx.coordinator.broker_id();
+        let rejoins = cx.config.client.without_coordinator == WithoutCoordinator::RejoinsIfMoved;
+        if has_moved && rejoins && self.member.is_in_generation() {
+            self.end_generation(now, cx);
+            self.join_at = now + OLD_COORDINATOR_RETRIES;
+        }
     }
 
     fn fail(&mut self, cx: &mut Context, error: ErrorCode) {
@@ -419,7 +445,7 @@ impl ClassicMembership {
 
     fn on_join(&mut self, now: Time, cx: &mut Context, sent_at: Time, reply: Option<Reply>) {
         let Some(response) = reply.and_then(|reply| reply.decode::<JoinGroupRequest>().ok()) else {
-            return self.retry_join(now, cx);
+            return self.retry_failed_join(now, cx);
         };
         match ErrorCode::try_from_code(response.error_code) {
             None => {
@@ -436,7 +462,7 @@ impl ClassicMembership {
             }
             Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => {
                 cx.coordinator.mark_unknown();
-                self.retry_join(now, cx);
+                self.retry_failed_join(now, cx);
             }
             Some(error @ ErrorCode::UnknownMemberId) => self.on_error(now, cx, error),
             Some(error) => self.fail(cx, error),
@@ -451,6 +477,16 @@ impl ClassicMembership {
         cx.network.wake_by(self.join_at);
     }
 
+    /// Retries a JoinGroup that has not reached a coordinator. kafka-go then forgets its member id,
+    /// so the group must wait for the end of that member's session (`ConsumerGroup.run`).
+    fn retry_failed_join(&mut self, now: Time, cx: &mut Context) {
+        self.retry_join(now, cx);
+        if cx.config.client.without_coordinator == WithoutCoordinator::RejoinsAtOnce {
+            self.reset();
+            self.join_at = now + JOIN_BACKOFF;
+        }
+    }
+
     fn on_joined(&mut self, now: Time, cx: &mut Context, response: JoinGroupResponse) {
         let is_leader = response.leader == response.member_id;
         self.member.generation = response.generation_id;
@@ -459,10 +495,10 @@ impl ClassicMembership {
         self.state = State::CompletingRebalance;
         self.heartbeat = Heartbeat {
             due_at: now + cx.config.heartbeat_interval,
-            is_in_flight: false,
             session_from: now,
             answered_at: now,
-            is_cut_off: false,
+            coordinator: cx.coordinator.broker_id(),
+            ..Heartbeat::default()
         };
         self.assignment_snapshot = None;
 
@@ -607,9 +643,53 @@ impl ClassicMembership {
         }
 
         self.heartbeat.is_cut_off = true;
-        if reaction == WithoutCoordinator::LosesPartitions {
-            self.reset();
+        if !cx.watches_coordinator() {
+            self.end_generation(now, cx);
         }
+    }
+
+    /// Whether the member was cut off, and will not return to its generation.
+    fn is_about_to_lapse(&self, cx: &Context) -> bool {
+        cx.config.client.without_coordinator == WithoutCoordinator::CommitsAndRejoins
+            && self.heartbeat.is_cut_off
+            && self.member.is_in_generation()
+    }
+
+    /// librdkafka retries its queued commits at the new coordinator, under its old member id. That
+    /// renews the old session, for whose end the group must then wait.
+    fn commit_and_lapse(
+        &mut self,
+        step: &mut GroupStep<'_>,
+        cx: &mut Context,
+        commits: &mut CommitRequestManager,
+    ) {
+        if self.heartbeat.last_commit.is_none() {
+            self.heartbeat.last_commit = commits.auto_commit(step, cx, self, None);
+        }
+        if !self.heartbeat.last_commit.is_some_and(|id| commits.is_pending(id)) {
+            self.reset();
+            cx.network.wake_by(step.now);
+        }
+    }
+
+    /// Notes a heartbeat that has not reached a coordinator, which ends the generation in some
+    /// libraries (`heartbeatLoop` in kafka-go and sarama).
+    fn on_heartbeat_failure(&mut self, now: Time, cx: &mut Context) {
+        use WithoutCoordinator::*;
+        self.heartbeat.failures += 1;
+        let is_fatal = match cx.config.client.without_coordinator {
+            RejoinsAtOnce => true,
+            RejoinsAfterRetry => self.heartbeat.failures > 1,
+            Continues | Waits | CommitsAndRejoins | RejoinsIfMoved => false,
+        };
+        if is_fatal {
+            self.end_generation(now, cx);
+        }
+    }
+
+    /// Loses the partitions, and joins again with the same member id.
+    fn end_generation(&mut self, now: Time, cx: &mut Context) {
+        self.on_error(now, cx, ErrorCode::IllegalGeneration);
     }
 
     fn maybe_heartbeat(&mut self, step: &mut GroupStep<'_>, cx: &mut Context, coordinator: PeerId) {
@@ -632,7 +712,7 @@ impl ClassicMembership {
         self.heartbeat.is_in_flight = false;
         let Some(response) = reply.and_then(|reply| reply.decode::<HeartbeatRequest>().ok()) else {
             self.heartbeat.due_at = now + cx.config.retry_backoff;
-            return;
+            return self.on_heartbeat_failure(now, cx);
         };
 
         // kafkajs counts the interval from the response (`ConsumerGroup.lastRequest`), which leaves
@@ -650,7 +730,8 @@ impl ClassicMembership {
                 cx.network.wake_by(now);
             }
             Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => {
-                cx.coordinator.mark_unknown()
+                cx.coordinator.mark_unknown();
+                self.on_heartbeat_failure(now, cx);
             }
             Some(
                 error @ (ErrorCode::IllegalGeneration

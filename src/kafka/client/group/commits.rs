@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Stores};
+use faultline_config::{Commits, ConsumerConfig, GroupProtocol, Stores, Trait};
 use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, TopicPartition};
@@ -263,6 +263,11 @@ impl CommitRequestManager {
         if !is_due || !membership.member().is_in_generation() || membership.is_rebalancing() {
             return;
         }
+        let has_one_at_a_time = cx.config.commits() == Commits::Background
+            && !cx.config.client.is(Trait::OverlapsCommits);
+        if has_one_at_a_time && !self.pending.is_empty() {
+            return;
+        }
         if cx.coordinator.peer().is_none() {
             self.overdue_since.get_or_insert(step.now);
             self.auto_commit_at = step.now + cx.config.retry_backoff;
@@ -368,10 +373,11 @@ impl CommitRequestManager {
             }
             ErrorCode::RebalanceInProgress => (CommitError::RebalanceInProgress, is_current),
             _ => {
-                if let ErrorCode::CoordinatorNotAvailable
-                | ErrorCode::NotCoordinator
-                | ErrorCode::RequestTimedOut = error
-                {
+                let is_slow = matches!(
+                    error,
+                    ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut
+                );
+                if error == ErrorCode::NotCoordinator || (is_slow && cx.watches_coordinator()) {
                     cx.coordinator.mark_unknown();
                 }
                 let is_retriable = is_retried(error);

@@ -4,13 +4,14 @@
 use std::mem::take;
 use std::time::Duration;
 
-use faultline_config::{ConsumerConfig, Heartbeats};
+use faultline_config::{ConsumerConfig, Heartbeats, WithoutCoordinator};
 use faultline_protocol::observe::Limit;
 use faultline_protocol::rpc::{Completion, PeerId, RpcClient};
 use faultline_protocol::wire::EncodeRequest;
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
+use rand::RngExt;
 
 use super::commits::{CommitId, Offsets};
 use super::coordinator::CoordinatorRequestManager;
@@ -64,8 +65,10 @@ impl Context {
             rng: world.rng("consumer-group"),
             wake_at: None,
         };
-        let coordinator =
-            CoordinatorRequestManager::new(bootstrap.iter().map(|at| network.peer(at)).collect());
+        let coordinator = CoordinatorRequestManager::new(
+            bootstrap.iter().map(|at| network.peer(at)).collect(),
+            config,
+        );
         Context {
             config: config.clone(),
             network,
@@ -101,14 +104,26 @@ impl Context {
     pub fn on_timer(&mut self, step: &mut GroupStep<'_>, out: &mut Vec<Completion<GroupRequest>>) {
         self.network.rpc.on_timer(step.now, step.net, out);
 
-        // A JoinGroup has a longer timeout, which is the value of no setting.
-        let usual = Limit::RequestTimeout.after(self.config.request_timeout);
+        // A JoinGroup may have a longer timeout, which is the value of no setting.
+        let ConsumerConfig { client, request_timeout, .. } = self.config;
+        let of_join = Limit::RequestTimeout.after(self.config.join_deadline());
+        let has_own_timeout = self.config.join_deadline() != request_timeout;
         for event in self.network.rpc.take_timeouts() {
-            if event.limit != usual.limit || event.value == usual.value {
-                let event =
-                    with_own_setting(event, self.config.client, self.config.request_timeout);
-                self.application.notices.push(GroupNotice::Limit(event));
+            let is_join = (event.limit, event.value) == (of_join.limit, of_join.value);
+            if !(is_join && has_own_timeout) {
+                let named = with_own_setting(event, client, request_timeout);
+                self.application.notices.extend(named.map(GroupNotice::Limit));
             }
+        }
+    }
+
+    /// Whether the member looks for another coordinator when its own is slow. Other libraries stay
+    /// with theirs until a request fails or is redirected.
+    pub fn watches_coordinator(&self) -> bool {
+        use WithoutCoordinator::*;
+        match self.config.client.without_coordinator {
+            Continues | Waits | CommitsAndRejoins => true,
+            RejoinsAfterRetry | RejoinsIfMoved | RejoinsAtOnce => false,
         }
     }
 
@@ -189,6 +204,11 @@ impl NetworkClient {
         out: &mut Vec<Completion<GroupRequest>>,
     ) -> bool {
         self.rpc.on_event(step.now, event, step.net, out)
+    }
+
+    /// Draws an index below `count`.
+    pub fn draw(&mut self, count: usize) -> usize {
+        self.rng.random_range(0..count as u32) as usize
     }
 
     /// Draws the delay of a retry that follows `attempts` earlier retries.

@@ -1,7 +1,7 @@
 //! Discovery of the group's coordinator (`CoordinatorRequestManager`,
 //! `AbstractCoordinator.ensureCoordinatorReady`).
 
-use faultline_config::{ConsumerConfig, GroupProtocol};
+use faultline_config::{ClientProfile, ConsumerConfig, GroupProtocol, Lookups, Trait};
 use faultline_protocol::rpc::{PeerId, Reply};
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_world::{HostPort, Time};
@@ -13,11 +13,13 @@ use super::context::{GroupRequest, GroupStep, NetworkClient};
 /// FindCoordinator v4 asks for several keys (KIP-699).
 const FIND_COORDINATOR_VERSION: i16 = 4;
 
-#[derive(Default)]
 pub(crate) struct CoordinatorRequestManager {
+    library: &'static ClientProfile,
     bootstrap: Vec<PeerId>,
     next_node: usize,
     coordinator: Option<PeerId>,
+    /// The coordinator that was given up, until the search for the next one begins.
+    lost: Option<PeerId>,
     /// The last coordinator that was found. It is kept while the coordinator is unknown.
     broker_id: Option<BrokerId>,
     is_in_flight: bool,
@@ -26,8 +28,18 @@ pub(crate) struct CoordinatorRequestManager {
 }
 
 impl CoordinatorRequestManager {
-    pub fn new(bootstrap: Vec<PeerId>) -> Self {
-        Self { bootstrap, ..Self::default() }
+    pub fn new(bootstrap: Vec<PeerId>, config: &ConsumerConfig) -> Self {
+        Self {
+            library: config.client,
+            bootstrap,
+            next_node: 0,
+            coordinator: None,
+            lost: None,
+            broker_id: None,
+            is_in_flight: false,
+            retry_at: Time::ZERO,
+            attempts: 0,
+        }
     }
 
     pub fn peer(&self) -> Option<PeerId> {
@@ -39,7 +51,7 @@ impl CoordinatorRequestManager {
     }
 
     pub fn mark_unknown(&mut self) {
-        self.coordinator = None;
+        self.lost = self.coordinator.take().or(self.lost);
     }
 
     /// Asks the known brokers in turn while the coordinator is unknown.
@@ -59,6 +71,12 @@ impl CoordinatorRequestManager {
         let known: Vec<PeerId> =
             step.metadata.addresses().map(|address| network.peer(address)).collect();
         let nodes = if known.is_empty() { &self.bootstrap } else { &known };
+        if let Some(lost) = self.lost.take() {
+            self.next_node = self.first_to_ask(nodes, lost, network);
+            if self.library.is(Trait::RefreshesWithCoordinator) {
+                step.metadata.request_update();
+            }
+        }
         let peer = nodes[self.next_node % nodes.len()];
 
         let request = FindCoordinatorRequest::default()
@@ -66,6 +84,19 @@ impl CoordinatorRequestManager {
             .with_coordinator_keys(vec![group.0.clone()]);
         self.is_in_flight = true;
         network.send(step, peer, FIND_COORDINATOR_VERSION, &request, GroupRequest::FindCoordinator);
+    }
+
+    /// The index of the broker with which the search begins after the coordinator was `lost`.
+    fn first_to_ask(&self, nodes: &[PeerId], lost: PeerId, network: &mut NetworkClient) -> usize {
+        match self.library.lookups {
+            Lookups::LeastLoaded => self.next_node,
+            Lookups::Idlest | Lookups::Any => network.draw(nodes.len()),
+            // The connection to the old coordinator is closed or busy.
+            Lookups::IdleFirst | Lookups::Connected => {
+                let index = network.draw(nodes.len());
+                if nodes[index] == lost { index + 1 } else { index }
+            }
+        }
     }
 
     /// Returns whether the coordinator was found, or a fatal error.

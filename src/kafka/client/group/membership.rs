@@ -69,7 +69,7 @@ pub(crate) trait Membership: Send {
 
     fn on_subscribe(&mut self) {}
 
-    fn on_coordinator_found(&mut self, _now: Time) {}
+    fn on_coordinator_found(&mut self, _now: Time, _cx: &mut Context) {}
 
     fn fail(&mut self, cx: &mut Context, error: ErrorCode) {
         cx.application.fail(error);

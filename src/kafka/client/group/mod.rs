@@ -305,7 +305,7 @@ impl Group {
                     let Context { config, network, coordinator, application } = cx;
                     let notices = &mut application.notices;
                     match coordinator.on_response(now, network, config, reply, notices) {
-                        Ok(true) => membership.on_coordinator_found(now),
+                        Ok(true) => membership.on_coordinator_found(now, cx),
                         Ok(false) => {}
                         Err(fatal) => membership.fail(cx, fatal),
                     }

@@ -157,7 +157,10 @@ impl Producer {
             connection_setup_timeout,
             connection_setup_timeout_max,
             max_idle: idle_limit(config.connections_max_idle_ms),
-            discover_versions: true,
+            versions_timeout: Some(
+                config.client.versions_timeout(config.request_timeout, connection_setup_timeout),
+            ),
+            survives_timeouts: config.client.is(Trait::SurvivesTimeouts),
         };
         let mut rpc = RpcClient::new(rpc_config, world.rng("producer-rpc"));
         let bootstrap = bootstrap.iter().map(|address| rpc.peer(address)).collect();
@@ -170,7 +173,9 @@ impl Producer {
             request_timeout: config.request_timeout,
             recovery: config.metadata_recovery_strategy,
             rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
-            asks_any_broker: config.client.is(Trait::AsksAnyBroker),
+            lookups: config.client.lookups,
+            // kafkajs rejects a whole response in which a partition has no leader.
+            keeps_leaders: config.sends_each_alone(),
         };
 
         // A library that counts its records can send although a full batch would not fit.
@@ -199,7 +204,7 @@ impl Producer {
             metadata: Metadata::new(metadata_config, bootstrap, world.rng("producer-metadata")),
             accumulator: RecordAccumulator::new(
                 BatchAttributes { compression: config.compression, is_transactional },
-                config.batch_size,
+                if config.sends_each_alone() { 0 } else { config.batch_size },
                 config.linger,
                 retry_backoff,
                 Buffer::new(&config),
@@ -369,7 +374,7 @@ impl Producer {
         let mut completions = std::mem::take(&mut self.completions);
         self.rpc.on_timer(now, net, &mut completions);
         for event in self.rpc.take_timeouts() {
-            self.limits.push(with_own_setting(
+            self.limits.extend(with_own_setting(
                 event,
                 self.config.client,
                 self.config.request_timeout,
@@ -391,6 +396,7 @@ impl Producer {
             .and_then(|transactions| transactions.deadline(self.pending == 0));
         let own = Time::earliest([
             self.next_check_at,
+            self.accumulator.next_retry_at(),
             self.next_expiry_at,
             waiting,
             producer_id,
@@ -586,6 +592,7 @@ impl Producer {
     fn run_once(&mut self, now: Time, net: &mut Endpoint) {
         self.new_waits = None;
         self.is_flushing &= self.pending > 0;
+        self.accumulator.wake_retries(now);
         self.expire(now);
         self.keep_sequences(now, net);
         self.coordinate(now, net);

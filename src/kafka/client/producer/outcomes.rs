@@ -145,6 +145,9 @@ impl Producer {
         }
 
         let Sent::Pending(mut batch) = batch else { return };
+        if self.config.reuses_sequences() && code.is_retriable() {
+            self.take_sequence_back(&mut batch);
+        }
         batch.maybe_appended |= maybe_appended;
         // The defect forgets that an earlier attempt may be in the log.
         if batch.maybe_appended != maybe_appended
@@ -181,6 +184,9 @@ impl Producer {
         if can_retry {
             self.note_failed_attempt(&batch, crc, code);
             batch.last_failure = Some((leader, code));
+            if self.config.sends_each_alone() && batch.producer.is_none() {
+                return self.accumulator.set_aside(now, batch);
+            }
             return self.accumulator.reenqueue(now, batch);
         }
 
@@ -208,6 +214,14 @@ impl Producer {
         }
         self.fail_transaction(ClientError::Broker(code));
         self.fail_batch(batch, ClientError::Broker(code));
+    }
+
+    /// Frees the sequence of a failed attempt for the next send, although a leader may have
+    /// appended that attempt.
+    fn take_sequence_back(&mut self, batch: &mut ProducerBatch) {
+        if let (Some(idempotence), Some(state)) = (&mut self.idempotence, batch.producer.take()) {
+            idempotence.take_back((batch.topic, batch.partition), state);
+        }
     }
 
     fn note_failed_attempt(&mut self, batch: &ProducerBatch, crc: u32, code: ErrorCode) {

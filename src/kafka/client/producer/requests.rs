@@ -50,7 +50,9 @@ impl Producer {
             }
         }
         self.candidates = candidates;
-        if has_sent || self.config.client.retry_counts != RetryCounts::EveryFailure {
+        let counts_waits = self.config.client.retry_counts == RetryCounts::EveryFailure
+            && !self.connects_in_attempt();
+        if has_sent || !counts_waits {
             return has_sent;
         }
 
@@ -63,6 +65,12 @@ impl Producer {
             self.coordinate(now, net);
         }
         has_failed
+    }
+
+    /// Whether a batch leaves its queue without a connection. Its attempt then fails with that one.
+    fn connects_in_attempt(&self) -> bool {
+        let has_trait = self.config.client.is(Trait::ConnectsInAttempt);
+        self.config.sends_each_alone() || (has_trait && self.transactions.is_none())
     }
 
     /// Uses up a retry of each due batch that has no leader, or no connection to it. Returns
@@ -116,6 +124,7 @@ impl Producer {
 
         match self.rpc.link_state(peer) {
             LinkState::Ready => {}
+            LinkState::Connecting | LinkState::Down { .. } if self.connects_in_attempt() => {}
             LinkState::Connecting => return false,
             LinkState::Down { retry_at } if retry_at <= now => {
                 self.rpc.connect(now, peer, net);

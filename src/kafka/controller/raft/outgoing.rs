@@ -35,7 +35,8 @@ pub(crate) fn peers(world: &World, config: &ControllerConfig) -> RpcClient<PeerR
         connection_setup_timeout: config.broker.socket_connection_setup_timeout,
         connection_setup_timeout_max: config.broker.socket_connection_setup_timeout_max,
         max_idle: idle_limit(config.broker.connections_max_idle_ms),
-        discover_versions: false,
+        versions_timeout: None,
+        survives_timeouts: false,
     };
     let mut rpc = RpcClient::new(rpc_config, world.rng("raft-client"));
     for (_, address) in config.controllers.iter().filter(|(id, _)| *id != config.node_id) {

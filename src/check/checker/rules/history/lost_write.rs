@@ -307,8 +307,8 @@ fn loss(
 }
 
 /// Why a leader may have acknowledged a new batch as the duplicate of another. Its producer used
-/// the sequences of an aborted batch again, or its coordinator had lost records and gave it an old
-/// epoch again.
+/// the sequences of a failed attempt or of an aborted batch again, or its coordinator had lost
+/// records and gave it an old epoch again.
 pub fn never_appended(
     checker: &Checker,
     log: &Log,
@@ -323,7 +323,14 @@ pub fn never_appended(
 
     let (_, date) = record.acknowledged?;
     record.sends.iter().find_map(|send| {
-        let id = state.settings.clients.get(&send.client)?.transactional_id.as_deref()?;
+        let producer = state.settings.clients.get(&send.client)?;
+        if producer.reuses_sequences {
+            let search =
+                state.exemptions.search(date, Order, Subject::Sequences(log.id, Some(send.client)));
+            return search.since(EventId::FIRST).by(Cause::SequenceReused).find();
+        }
+
+        let id = producer.transactional_id.as_deref()?;
         let coordinator = Subject::Offsets(state.coordinator_log(TRANSACTION_TOPIC, id)?.id);
 
         let reused = state

@@ -81,7 +81,7 @@ fn why_overtaken(
             // A new epoch repeats its batches in their order.
             Cause::NewProducerEpoch => earlier.producer_and_epoch() != later.producer_and_epoch(),
             // A delayed batch can be overtaken, but overtakes nothing.
-            Cause::RetryOvertaken => value == earlier.value,
+            Cause::RetryOvertaken | Cause::SequenceReused => value == earlier.value,
             _ => true,
         };
         if explains_pair {
@@ -102,19 +102,21 @@ fn why_passed_in_flight(
     date: EventId,
 ) -> Option<Exemption> {
     let passed = log.records.get(&earlier.value)?;
-    if !checker.state.settings.client_is(passed.sends.first()?.client, Client::may_overtake) {
+    let producer = checker.state.settings.clients.get(&passed.sends.first()?.client)?;
+    if !producer.may_overtake() {
         return None;
     }
+    let cause = producer.cause_of_retry(Cause::RetryOvertaken);
 
     for value in [earlier.value, later.value] {
         if let Some(retry) = checker.named(NoDuplicates, log.id, value, date) {
-            return Some(retry.causing(Cause::RetryOvertaken));
+            return Some(retry.causing(cause));
         }
     }
 
     let &Append { event, at, broker, .. } = later.append?;
     if passed.attempts.iter().any(|attempt| attempt.broker != broker) {
-        return Some(Exemption::of_event(Moment { event, at }, Cause::RetryOvertaken));
+        return Some(Exemption::of_event(Moment { event, at }, cause));
     }
     None
 }

@@ -174,10 +174,20 @@ impl ClusterState {
         }
     }
 
+    /// An attempt has ended without an acknowledgement, which frees its sequence in some libraries.
+    pub(super) fn attempt_failed(&mut self, client: Name, partition: Name) {
+        let Some(id) = self.partition_named(partition) else { return };
+        if self.settings.client_is(client, |producer| producer.reuses_sequences) {
+            let sequences = Subject::Sequences(id, Some(client));
+            self.exemptions.note(self.now, Order, sequences, Cause::SequenceReused);
+        }
+    }
+
     /// A producer has given a record up without knowing its outcome. If its batch was still in the
     /// first attempt, the producer does not check its sequences for a gap.
     pub(super) fn outcome_unknown(&mut self, client: Name, partition: Name, value: u64) {
         self.producer_gave_up(client);
+        self.attempt_failed(client, partition);
         let Some(id) = self.partition_named(partition) else { return };
         let Some(partition) = self.partitions.get(&id) else { return };
 

@@ -18,7 +18,10 @@ use crate::state::limits::Limit;
 pub(crate) struct Client {
     /// `None` for a consumer that writes nothing.
     pub acks: Option<Acks>,
+    /// Each of its records keeps one sequence.
     pub is_idempotent: bool,
+    /// It has sequences, but gives that of a failed attempt to another record.
+    pub reuses_sequences: bool,
     pub has_several_in_flight: bool,
     pub transactional_id: Option<String>,
     pub transaction_timeout: Option<Duration>,
@@ -56,8 +59,10 @@ impl Client {
             Role::Producer { topic, config, load } => Client {
                 backdated: Duration::from_millis(load.timestamp_offset_ms.min(0).unsigned_abs()),
                 acks: Some(config.acks),
-                is_idempotent: config.enable_idempotence,
-                has_several_in_flight: config.max_in_flight_requests_per_connection > 1,
+                is_idempotent: config.enable_idempotence && !config.reuses_sequences(),
+                reuses_sequences: config.reuses_sequences(),
+                has_several_in_flight: config.max_in_flight_requests_per_connection > 1
+                    || config.sends_each_alone(),
                 transactional_id: workload.transactional_id(),
                 transaction_timeout: Some(config.transaction_timeout),
                 request_timeout: config.produce_deadline().min(config.replication_timeout()),
@@ -104,6 +109,11 @@ impl Client {
     /// Whether one of its batches can pass another that is still in flight.
     pub fn may_overtake(&self) -> bool {
         self.has_several_in_flight && !self.is_idempotent
+    }
+
+    /// The cause of harm by one of its retries. `usual` is that of a producer without idempotence.
+    pub fn cause_of_retry(&self, usual: Cause) -> Cause {
+        if self.reuses_sequences { Cause::SequenceReused } else { usual }
     }
 
     /// Notes the settings in a command's Produce request. If it has several producers, the weakest
