@@ -203,9 +203,6 @@ pub struct Sweep {
     pub tried: u64,
     /// The seeds that fail without any defect, with their signatures.
     pub failing: Vec<(u64, String)>,
-    /// The seeds that failed in an earlier build, and pass now.
-    #[serde(default)]
-    fixed: Vec<(u64, String)>,
     /// The progress of each defect that has not shown yet.
     open: BTreeMap<String, Tried>,
     /// The time of the search and the shrinking together.
@@ -391,7 +388,6 @@ impl Sweep {
             generator: fingerprint(profile).to_owned(),
             tried: 0,
             failing: Vec::new(),
-            fixed: Vec::new(),
             open: open.iter().map(|defect| (defect.name().to_owned(), Tried::default())).collect(),
             wall_ms: 0,
         }
@@ -399,10 +395,8 @@ impl Sweep {
 
     fn try_failing_again(&mut self) {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
-        let passes = |(seed, _): &mut (u64, String)| {
-            FuzzedRun::of(profile, Defects::NONE, *seed).failure.is_none()
-        };
-        self.fixed.extend(self.failing.extract_if(.., passes));
+        self.failing
+            .retain(|(seed, _)| FuzzedRun::of(profile, Defects::NONE, *seed).failure.is_some());
     }
 
     /// Tries one block of seeds and their variations. Returns the campaigns that ended.
@@ -629,26 +623,22 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
 /// Writes the table of the runs without defects.
 fn runs_without_defects(sweeps: &[Sweep]) -> String {
     let mut text = String::from(
-        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Fixed since |\n\
-         |---|---|---|---|\n",
+        "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing |\n|---|---|---|\n",
     );
     for profile in Profile::ALL {
         let of_profile = || sweeps.iter().filter(move |sweep| sweep.profile == profile.name());
         let runs: u64 = of_profile().map(|sweep| sweep.tried).sum();
-        let list = |field: fn(&Sweep) -> &Vec<(u64, String)>| {
-            let seeds = of_profile().flat_map(field);
-            let seeds: Vec<String> =
-                seeds.map(|(seed, signature)| format!("{signature} (seed {seed})")).collect();
-            if seeds.is_empty() { "0".to_owned() } else { seeds.join(", ") }
-        };
-        let failing = list(|sweep| &sweep.failing);
-        let fixed = list(|sweep| &sweep.fixed);
-        let _ = writeln!(text, "| {} | {runs} | {failing} | {fixed} |", profile.name());
+        let seeds: Vec<String> = of_profile()
+            .flat_map(|sweep| &sweep.failing)
+            .map(|(seed, signature)| format!("{signature} (seed {seed})"))
+            .collect();
+        let failing = if seeds.is_empty() { "0".to_owned() } else { seeds.join(", ") };
+        let _ = writeln!(text, "| {} | {runs} | {failing} |", profile.name());
     }
     text
 }
 
-/// Lists the goals for shrinking, and says whether each is met.
+/// Sums up the campaigns, and how well their failures were shrunk.
 fn summary(records: &[&CampaignResult], campaigns: u64) -> String {
     let hits: Vec<&Hit> = records.iter().filter_map(|record| record.hit.as_ref()).collect();
     let medians = (
@@ -656,36 +646,25 @@ fn summary(records: &[&CampaignResult], campaigns: u64) -> String {
         median(hits.iter().map(|hit| hit.shrinking_ms)),
     );
     let (Some(faults), Some(shrinking_ms)) = medians else { return String::new() };
-    let holds = |does: bool| if does { "holds" } else { "does not hold" };
     let certified = hits.iter().filter(|hit| hit.is_certified).count();
     let slowest = hits.iter().map(|hit| hit.shrinking_ms).max().unwrap_or(0);
 
     let mut text = String::new();
     let _ = writeln!(
         text,
-        "\n{} of {} campaigns are over, {} found their defect. Asked for:\n",
+        "\n{} of {} campaigns are over, {} found their defect.\n",
         records.len(),
         campaigns,
         hits.len()
     );
+    let _ = writeln!(text, "- Faults after shrinking, in the median: {faults}.");
     let _ = writeln!(
         text,
-        "- five faults or fewer after shrinking, in the median: {}, {faults}.",
-        holds(faults <= 5)
-    );
-    let _ = writeln!(
-        text,
-        "- shrunk in less than 60 s, in the median: {}, {:.1} s (the slowest: {:.1} s).",
-        holds(shrinking_ms < 60_000),
+        "- Time to shrink, in the median: {:.1} s (the slowest: {:.1} s).",
         seconds(shrinking_ms),
         seconds(slowest)
     );
-    let _ = writeln!(
-        text,
-        "- certificates complete: {}, {certified} of {}.",
-        holds(certified == hits.len()),
-        hits.len()
-    );
+    let _ = writeln!(text, "- Complete certificates: {certified} of {}.", hits.len());
     text
 }
 

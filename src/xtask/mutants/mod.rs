@@ -155,10 +155,9 @@ pub fn mutants(MutantsArgs { names, seeds }: &MutantsArgs) -> Result<bool> {
         let blind = first_tries.len();
         let at_once = first_tries.iter().filter(|was_found| **was_found).count();
         let report = format!(
-            "# Mutants\n\n**The fuzzer found {at_once} of {blind} new mutants at the first try.** \
-             They were written without sight of the checker and the fuzzer, and end the table. \
-             Of the round before them, it found 14 of 20 at the first try.\n\n\
-             Today it finds {found} of all {} mutants within {seeds} seeds. That metric flatters \
+            "# Mutants\n\n**In a blind test, the fuzzer found {at_once} of {blind} mutants.** \
+             They were written without sight of the checker and the fuzzer, and end the table.\n\n\
+             It finds {found} of all {} mutants within {seeds} seeds. That metric flatters \
              it, because checks were added for many of them. It also counts `cross-check`, \
              which is an alarm about Faultline itself. `cargo xtask mutants` writes this \
              file.\n\n| Mutant | Seeds that reach it | Of those, tried | Found by seed | Alarm |\n\
