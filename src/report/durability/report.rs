@@ -330,7 +330,7 @@ impl Durability<'_> {
     }
 
     /// The results with what follows from them, and a line for each cell.
-    /// `docs/reference/assess.md` describes the fields.
+    /// `docs/reference/durability.md` describes the fields.
     pub fn json(&self, language: Language) -> String {
         let mut all = json!(self.results);
         if !self.plan.notes().is_empty() {
