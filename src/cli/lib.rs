@@ -213,7 +213,7 @@ pub struct RunArgs {
 
 /// Check a history of client operations for anomalies.
 ///
-/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index",
+/// A history is JSON Lines, one event per line, modelled on Jepsen's Kafka workload: {"index",
 /// "process", "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time",
 /// "value"}. The first line may be {"config": {"acks": "1", ...}}: it decides what is allowed,
 /// never what is found (only ww_deps makes writes that follow each other count for cycles). The

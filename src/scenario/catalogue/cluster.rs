@@ -121,7 +121,7 @@ keys! {
     /// whether brokers know their rack, so that Kafka spreads replicas over the racks
     "rack-aware": Bool, Is("true"), like true
         => |cluster| cluster.rack_aware || cluster.racks.is_empty();
-    /// `[cluster.config]`: the brokers' configuration, listed at the end
+    /// `[cluster.config]`: the brokers' [properties](properties.md)
     "config": Config, Means("Kafka's defaults");
     /// your own `server.properties`, relative to the scenario file. Its `process.roles`, voters and
     /// `log.dirs` give the defaults of `combined`, `controllers` and `log-dirs`. What `config` sets

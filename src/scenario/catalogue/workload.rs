@@ -334,7 +334,7 @@ keys! {
     /// "0", "1" or "all"
     "acks" for Producers: Custom(schema::acks), Means("see `[matrix]`"), like "all"
         => |client| client.acks;
-    /// producer or consumer configuration, listed at the end
+    /// [properties](properties.md) of the producer or consumer
     "config": Config, Means("Kafka's defaults") => |client| client.properties();
     /// a properties file of your program, as in `[cluster]`
     "properties": Text, Means("none"), like "server.properties";
