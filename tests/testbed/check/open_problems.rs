@@ -14,6 +14,7 @@ use faultline_scenario::{Scenario, find_files, load};
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Problem {
     /// The checker reports this rule as broken.
+    #[allow(dead_code, reason = "no alarm may be open")]
     Alarm(&'static str),
     /// The reporter's complaint does not occur, so its expectation is met.
     NoHarm,
@@ -24,7 +25,6 @@ enum Problem {
 // FIXME: Each of these is a false alarm, a defect that the checker cannot name, or a missing
 // answer.
 const OPEN: &[(&str, Problem)] = &[
-    ("open-alarms/recreated-replica-behind", Problem::Alarm("candidate-completeness")),
     ("open-answers/first-after-bounce", Problem::NoHarm),
     ("open-answers/last-batch-first", Problem::NoHarm),
     ("open-answers/leader-failure-order", Problem::NoHarm),

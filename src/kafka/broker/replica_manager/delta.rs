@@ -189,6 +189,12 @@ impl ReplicaManager {
         let position = |id: Uuid| found.iter().position(|(_, loaded)| loaded.topic_id == id);
         let own = position(key.topic_id).or(position(Uuid::nil())).map(|at| found.remove(at));
 
+        // The load has reported each of these logs, so only now is it known which one stays.
+        let of_topic = LogEvent::OfTopic { topic_id: key.topic_id };
+        if own.is_some() && !found.is_empty() {
+            cx.observe(Observation::Log(topic_partition, of_topic.clone()));
+        }
+
         // The others belong to older topics of this name, which were deleted while the broker or a
         // directory was down.
         for ((_, dir), _) in found {
@@ -214,10 +220,7 @@ impl ReplicaManager {
                 let directory = self.log_dirs.get_mut(dir).expect("chosen among those online");
                 let log =
                     directory.create_log(&topic_partition, key.topic_id, config.log).in_dir(dir)?;
-                cx.observe(Observation::Log(
-                    topic_partition,
-                    LogEvent::OfTopic { topic_id: key.topic_id },
-                ));
+                cx.observe(Observation::Log(topic_partition, of_topic));
                 (dir, log)
             }
         };
