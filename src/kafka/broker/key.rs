@@ -1,6 +1,8 @@
 //! The key under which a broker's parts look up a partition.
 
 use faultline_coordinator::ShareKey;
+use faultline_protocol::BrokerId;
+use faultline_protocol::detail::Follower;
 use faultline_server::metadata::ImageChanges;
 use uuid::Uuid;
 
@@ -24,6 +26,10 @@ impl Key {
     /// The key in the form that a follower's fetch session uses.
     pub fn to_pair(self) -> (Uuid, i32) {
         (self.topic_id, self.index)
+    }
+
+    pub fn follower(self, broker: BrokerId) -> Follower {
+        Follower { broker, topic_id: self.topic_id, index: self.index }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Facts that only the rules read: the inputs and outputs of single decisions. They never enter a
-//! trace, so they change no digest. None of them occurs for each record.
+//! Facts that only the rules and the runner read: the inputs and outputs of single decisions. They
+//! never enter a trace, so they change no digest. None of them occurs for each record.
 
 use faultline_world::name::Name;
 use uuid::Uuid;
@@ -42,6 +42,11 @@ pub enum Detail {
     /// A leader proposed to add a follower to the ISR that had fetched before its registration, and
     /// so without a broker epoch.
     ProposedUnregistered(TopicPartition, BrokerId),
+    /// A fetch failed, so its follower leaves the partition out for `replica.fetch.backoff.ms`. A
+    /// leader reports its rejection at once, although the follower gets it only later.
+    FollowerBacksOff(Follower),
+    /// That follower asks for the partition again.
+    FollowerResumes(Follower),
     /// A coordinator accepted offsets from `generation`, while the classic group was in the
     /// generation `current`.
     StaleCommit { group: Name, generation: i32, current: i32 },
@@ -54,6 +59,14 @@ pub enum Detail {
     JoinInDoubt,
     /// A member of a group stopped with a fatal error.
     MemberFailed { error: i16 },
+}
+
+/// A follower of one partition. Its leader may not know the name of the topic yet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+pub struct Follower {
+    pub broker: BrokerId,
+    pub topic_id: Uuid,
+    pub index: i32,
 }
 
 /// The epoch of a metadata log's last record, and the offset after that record.

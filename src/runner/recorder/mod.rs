@@ -14,7 +14,7 @@ use faultline_checker::reference::{Seen, Sight};
 use faultline_checker::state::members::MemberDetail;
 use faultline_checker::{ClusterState, ConnectionAttempt, EventId};
 use faultline_client::ConsumerRecord;
-use faultline_protocol::detail::Detail;
+use faultline_protocol::detail::{Detail, Follower};
 use faultline_protocol::observe::{
     BrokerEvent, LimitEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent,
 };
@@ -152,6 +152,9 @@ pub struct RunState {
     pub(crate) last_start: Option<Time>,
     /// The latest time at which a broker's log recovery ends, if one has taken notably long.
     pub(crate) recovered_at: Option<Time>,
+    /// The followers whose last fetch has failed. Only the boot asks, so a replica that is deleted
+    /// or elected later stays in here.
+    pub(crate) delayed_followers: BTreeSet<Follower>,
     /// The space that the brokers' logs have taken so far, if their disks have a size.
     pub disk_use: DiskUse,
     /// The brokers that must stay down, because `change-id` has retired their id or has not
@@ -287,6 +290,12 @@ impl Recorder {
             let matters = state.may_be_awaited(&observation);
             let this = state.next_event();
             match observation {
+                Observation::Detail(Detail::FollowerBacksOff(follower)) => {
+                    state.delayed_followers.insert(follower);
+                }
+                Observation::Detail(Detail::FollowerResumes(follower)) => {
+                    state.delayed_followers.remove(&follower);
+                }
                 Observation::Detail(Detail::Decided(ref decision)) => {
                     if let Some(decided) = state.causes.decide(decision, this) {
                         state.push(at, machine, decided);

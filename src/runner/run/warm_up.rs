@@ -1,5 +1,6 @@
-//! The end of booting: members without a `start` form their groups, so that a scenario begins as a
-//! running system. Nothing makes them commit, so they do that as their clients would.
+//! The end of booting: members without a `start` form their groups, and all followers fetch, so
+//! that a scenario begins as a running system. Nothing makes the members commit, so they do that as
+//! their clients would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,15 +32,15 @@ impl Supervisor {
                 groups.entry(&membership.group).or_default().push(workload);
             }
         }
-        if groups.is_empty() {
-            return Ok(());
-        }
 
         let deadline = self.testbed.now() + WARM_UP_MAX;
-        while self.testbed.now() < deadline && !groups.values().all(|group| self.has_formed(group))
-        {
+        let is_warm = || self.do_followers_fetch() && groups.values().all(|it| self.has_formed(it));
+        while self.testbed.now() < deadline && !is_warm() {
             self.sleep(LOOK_INTERVAL).await;
             self.check_commands()?;
+        }
+        if groups.is_empty() {
+            return Ok(());
         }
 
         // Every member must learn of time zero before it comes, because it may have to act then.
@@ -47,6 +48,12 @@ impl Supervisor {
         self.recorder.state().roster.time_zero = Some(time_zero);
         self.testbed.sleep_until(time_zero).await;
         Ok(())
+    }
+
+    /// A follower can hear of a new partition before its leader does. Its first fetch is then
+    /// rejected, and no write with acks=all succeeds until its backoff is over.
+    fn do_followers_fetch(&self) -> bool {
+        self.recorder.state().delayed_followers.is_empty()
     }
 
     /// Whether the members of one group are ready, and own all partitions of their topics.

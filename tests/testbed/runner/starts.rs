@@ -114,3 +114,26 @@ fn a_member_that_returns_last_has_time_to_repeat_everything() {
         assert_eq!(checked.metrics.shown(Metric::Reprocessed), 60, "{interval}");
     }
 }
+
+#[test]
+fn time_zero_waits_for_a_follower_that_has_fetched_before_its_leader_knew_the_partition() {
+    let text = "# On these links, that happens on about every second seed.
+        cluster.latency = 'bimodal(200us..500us, 20ms..60ms, 10%)'
+        topic = [{ name = 't', partitions = 3, replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', records = 6, keys = 6 }]";
+    let scenario = parse("case", "", text).unwrap();
+
+    let mut waits_ms = Vec::new();
+    for seed in 1..=60 {
+        let outcome = run_one(&scenario, 0, seed, RunOptions::default());
+        let run = CheckedRun::of(&scenario, 0, &outcome);
+        assert_eq!(run.metrics.get(Metric::WriteOutage), Some(0), "seed {seed}");
+
+        let created = outcome.timeline.leaderships()[0].from.at;
+        waits_ms.push(outcome.started_at.since(created).as_millis());
+    }
+
+    // The other seeds do not wait.
+    assert!(waits_ms.iter().any(|ms| *ms > 900), "{waits_ms:?}");
+    assert!(waits_ms.iter().any(|ms| *ms < 50), "{waits_ms:?}");
+}

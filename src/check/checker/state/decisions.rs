@@ -128,6 +128,7 @@ impl ClusterState {
                 let index = self.index_of(id);
                 self.partitions[index].proposals.unregistered = Some(follower);
             }
+            Detail::FollowerBacksOff(_) | Detail::FollowerResumes(_) => {}
             Detail::OffsetPending { group, producer_id } => {
                 if let Some(log) = self.coordinator_log(OFFSETS_TOPIC, &group) {
                     self.note_transactional_write(log.id, producer_id);

@@ -106,12 +106,14 @@ impl Partition {
         }
     }
 
-    /// Ends a delay that is over.
-    pub fn end_delay(&mut self, now: Time) {
-        let Some(fetch) = self.fetch_state() else { return };
-        if matches!(fetch.phase, FetchPhase::DelayedUntil(until) if until <= now) {
+    /// Ends a delay that is over, and returns whether there was one.
+    pub fn end_delay(&mut self, now: Time) -> bool {
+        let Some(fetch) = self.fetch_state() else { return false };
+        let is_over = matches!(fetch.phase, FetchPhase::DelayedUntil(until) if until <= now);
+        if is_over {
             self.set_phase(FetchPhase::Ready);
         }
+        is_over
     }
 
     /// The request for the next fetch, if this partition is to be in it.

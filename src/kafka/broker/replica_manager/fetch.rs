@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use faultline_log::AbortedTransaction;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::fetch::{
     FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse,
 };
@@ -287,6 +288,9 @@ impl ReplicaManager {
                     && api_version >= HAS_IDS
                     && !cx.env.image.topics.contains_key(&topic.id);
                 let key = if is_unknown_id { Err(ErrorCode::UnknownTopicId) } else { key };
+                if let Err(error) = key {
+                    observe_rejection(cx, reader, Key::new(topic.id, asked.index), error);
+                }
                 partitions.push(Asked { index: asked.index, key, read: read_request(asked) });
             }
         }
@@ -351,6 +355,7 @@ impl ReplicaManager {
             Err(error) => {
                 outcome.is_urgent = true;
                 let error = self.error_code(cx, key, error);
+                observe_rejection(cx, fetch.reader, key, error);
                 // As in Kafka, only the error for an unknown partition comes with an empty list.
                 PartitionResponse {
                     aborted_transactions: None,
@@ -528,5 +533,14 @@ fn partition_response(index: i32, data: FetchedData) -> PartitionResponse {
             .map(|aborted| aborted.into_iter().map(transaction).collect()),
         preferred_read_replica: data.preferred_read_replica,
         records: data.records,
+    }
+}
+
+/// Reports that a follower will back off, which it does after most errors.
+#[cold]
+fn observe_rejection(cx: &Context, reader: Reader, key: Key, error: ErrorCode) {
+    let Reader::Follower { id, .. } = reader else { return };
+    if !matches!(error, ErrorCode::OffsetOutOfRange | ErrorCode::FencedLeaderEpoch) {
+        cx.observe(Observation::Detail(Detail::FollowerBacksOff(key.follower(id))));
     }
 }

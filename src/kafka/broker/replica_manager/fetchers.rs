@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_config::MetadataVersion;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::fetch::session::FetchSessionHandler;
 use faultline_protocol::fetch::{FollowerRequest, PartitionRequest, PartitionResponse};
+use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::{Completion, PeerId, Reply, RpcClient};
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, Few, Offset, millis_of};
 use faultline_world::{Endpoint, HostPort, IoWait, Time, World};
@@ -187,7 +189,11 @@ impl Fetcher {
         let mut wake_at = None;
         for key in awake {
             let hosted = &mut partitions[&key];
-            hosted.partition.end_delay(cx.now);
+            let has_resumed = hosted.partition.end_delay(cx.now);
+            if has_resumed {
+                cx.observe(Observation::Detail(Detail::FollowerResumes(key.follower(cx.env.id))));
+            }
+
             let mut request = partition_request(cx, &hosted.partition);
             let mut may_rest = false;
 
@@ -573,6 +579,7 @@ impl ReplicaManager {
         for key in fetcher.partitions.keys() {
             if let Some(hosted) = self.partitions.get_mut(key) {
                 hosted.partition.delay_fetching(cx.now + cx.options.config.replica_fetch_backoff);
+                cx.observe(Observation::Detail(Detail::FollowerBacksOff(key.follower(cx.env.id))));
             }
         }
     }
