@@ -85,10 +85,13 @@ impl Timeline {
         self.commits.failed.get(&member).copied().unwrap_or(0)
     }
 
+    pub fn all_commit_outages(&self) -> impl Iterator<Item = CommitOutage> {
+        self.commits.outages.iter().chain(self.commits.failing.values()).copied()
+    }
+
     /// The longest outage of each member that has had one, the longest last.
     pub fn commit_outages(&self) -> Vec<CommitOutage> {
-        let Commits { failing, outages, .. } = &self.commits;
-        let mut all = Vec::from_iter(outages.iter().chain(failing.values()).copied());
+        let mut all = Vec::from_iter(self.all_commit_outages());
         all.sort_by_key(|it| std::cmp::Reverse((it.length, it.first)));
 
         let mut known = FxHashSet::default();

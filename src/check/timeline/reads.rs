@@ -18,10 +18,24 @@ pub struct ReadDelay {
 
 /// The longest such time in each partition in which a record has waited, the latest first.
 pub fn longest_read_delays(history: &History) -> Vec<ReadDelay> {
+    let mut longest: FxHashMap<Name, ReadDelay> = FxHashMap::default();
+    visit_read_delays(history, |delay| {
+        let known = longest.get(&delay.partition).map(|known| known.until.since(known.from));
+        if delay.until.since(delay.from) > known.unwrap_or_default() {
+            longest.insert(delay.partition, delay);
+        }
+    });
+
+    let mut all = Vec::from_iter(longest.into_values());
+    all.sort_by_key(|delay| (std::cmp::Reverse(delay.until), delay.partition.as_str()));
+    all
+}
+
+/// Calls `visit` with the delay of each record that was read.
+pub fn visit_read_delays(history: &History, mut visit: impl FnMut(ReadDelay)) {
     // The time of each record's acknowledgement, until the first poll takes it out.
     let mut acked: RecordMap<Option<u64>> = RecordMap::default();
     let mut process_starts: FxHashMap<i64, u64> = FxHashMap::default();
-    let mut longest: FxHashMap<Name, ReadDelay> = FxHashMap::default();
 
     for event in history.iter() {
         let began = *process_starts.entry(event.process).or_insert(event.time);
@@ -39,15 +53,7 @@ pub fn longest_read_delays(history: &History) -> Vec<ReadDelay> {
             };
             let from = Time::from_nanos(acked_at.max(began));
             let until = Time::from_nanos(event.time);
-            let known = longest.get(&key).map(|delay| delay.until.since(delay.from));
-            if until.since(from) > known.unwrap_or_default() {
-                longest
-                    .insert(key, ReadDelay { process: event.process, partition: key, from, until });
-            }
+            visit(ReadDelay { process: event.process, partition: key, from, until });
         }
     }
-
-    let mut all = Vec::from_iter(longest.into_values());
-    all.sort_by_key(|delay| (std::cmp::Reverse(delay.until), delay.partition.as_str()));
-    all
 }

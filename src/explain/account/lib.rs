@@ -15,6 +15,7 @@
 //!
 //! This crate knows neither why something happened, nor whether the scenario expected it.
 
+mod cut_short;
 mod entry;
 mod harm;
 mod list;

@@ -2,6 +2,7 @@
 //! first of these passes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use faultline_account::{Counts, Harm, Metrics, View};
 use faultline_checker::check::Anomaly;
@@ -106,7 +107,7 @@ pub enum Obstacle {
     FaultsTooLate,
     /// The run ended in the middle of this time, so it has only a lower bound.
     NeverEnded,
-    /// `duration` healed a fault during this wait. The whole fault needs so many milliseconds.
+    /// `duration` healed a fault that may have prolonged this time. It needs so many milliseconds.
     CutShort(u64),
     /// The run ended before this group was done, so it may still skip or repeat records.
     GroupNotDone(Name),
@@ -522,16 +523,13 @@ fn has_not_ended(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> bool 
     facts.checks.violations.iter().any(|violation| of_progress.contains(&violation.name))
 }
 
-/// The `duration` that lets every fault last, if it has healed one while this metric's wait grew.
+/// The `duration` that lets every fault last, if healing one early may have lowered this metric.
 fn duration_for_whole_wait(facts: &Facts<'_>, view: View, metric: Option<Metric>) -> Option<u64> {
     let needed_ms = facts.faults_cut_short().map(|cut| cut.at_ms + cut.for_ms).max()?;
+    let latest_ms = facts.faults_cut_short().map(|cut| cut.at_ms).max()?;
 
-    // A send waits for as long as its partition takes no write.
-    let wait = match metric? {
-        Metric::TotalWriteOutage | Metric::Latency => Metric::WriteOutage,
-        other => other,
-    };
-    facts.account.waits_at(facts.scenario.duration?, view, wait).then_some(needed_ms)
+    let lasted = [Duration::from_millis(latest_ms), facts.scenario.duration?];
+    if facts.account.may_be_cut_short(view, metric?, lasted) { Some(needed_ms) } else { None }
 }
 
 /// See [`ExpectationReport::harm`].

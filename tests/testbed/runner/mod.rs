@@ -2,6 +2,7 @@
 
 mod budget;
 mod cost;
+mod cut_short;
 mod faults;
 mod large_runs;
 mod members;

@@ -69,11 +69,15 @@ impl Group {
         });
 
         let mut longest = Range::<Moment>::default();
+        let mut all_long = Vec::new();
         for Range { mut start, end } in waits {
             let later = &finished[finished.partition_point(|moment| *moment <= start)..];
             for until in later.iter().copied().take_while(|moment| *moment < end).chain([end]) {
                 if until.since(start) > longest.end.since(longest.start) {
                     longest = start..until;
+                }
+                if until.since(start) > OUTAGE_BEYOND {
+                    all_long.push(start.at..until.at);
                 }
                 start = until;
             }
@@ -82,7 +86,7 @@ impl Group {
         let length = longest.end.since(longest.start);
         let is_harmful =
             length > LATE + self.processing || (self.tolerated < LATE && length > self.tolerated);
-        Stall { period: longest, is_harmful }
+        Stall { period: longest, is_harmful, all_long }
     }
 
     /// Follows each record of a partition. At `finished`, the group first processed one of them. At

@@ -97,6 +97,8 @@ pub struct Stall {
     /// It lasted [`LATE`] longer than a member needs for one record, or longer than the
     /// [`tolerated_wait`] that the scenario names.
     pub is_harmful: bool,
+    /// All stalls of this group and partition that lasted beyond [`OUTAGE_BEYOND`].
+    pub all_long: Vec<Range<Time>>,
 }
 
 impl Stall {

@@ -128,7 +128,7 @@ impl List<'_> {
             let scope = scope_of_reading(reading);
             self.measure_in(scope, &[Harm::Stall]);
 
-            let Stall { period, is_harmful } = &reading.stall;
+            let Stall { period, is_harmful, .. } = &reading.stall;
             if !period.is_empty() {
                 let period = Period { from: period.start.at, until: period.end.at };
                 let waiter = Waiter::Group { partition: Name::of(&reading.partition) };

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use faultline_timeline::Metric;
-use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_world::name::Name;
 use indexmap::IndexSet;
 
@@ -40,18 +39,6 @@ impl Account<'_> {
             }
         }
         waits
-    }
-
-    /// Whether a wait that `metric` measures was in progress at this time since the start, and
-    /// lasted longer than a healthy one does.
-    pub fn waits_at(&self, time: Duration, view: View, metric: Metric) -> bool {
-        if !WAITS.contains(&metric) {
-            return false;
-        }
-
-        let periods = self.periods_by_view(metric).remove(&view).unwrap_or_default();
-        let Some(wait) = self.wait(view, metric, periods) else { return false };
-        wait.all.iter().any(|it| it.contains(&time) && it.end - it.start >= OUTAGE_BEYOND)
     }
 
     /// Topics have the waits for a partition, and groups those of members. An expectation can also

@@ -68,7 +68,7 @@ check-obstacle = {$kind ->
     [faults-too-late] every fault began after all work had ended
     [never-ended] that time had not ended when the run did
     [group-not-done] group {$group} had not finished its work when the run ended
-    [cut-short] the run ended a fault early, while records waited. Set `duration` to at least {$seconds}s
+    [cut-short] the run ended a fault early, which may have shortened this time. Set `duration` to at least {$seconds}s
     [share-group-unseen] the checks on polls do not see share consumers
     [keys-may-move] keys may move here, because the producers share no hash or the partitions change (`reordered` shows the harm to a group)
     [not-calm] the scenario is not calm, or its run did not reach its end

@@ -67,7 +67,7 @@ check-obstacle = {$kind ->
     [faults-too-late] 所有故障都在负载结束后才开始
     [never-ended] 运行结束时，这段时间还没有结束
     [group-not-done] 运行结束时，消费组 {$group} 还没有完成工作
-    [cut-short] 运行提前结束了一个故障，而当时还有消息在等待。请把 `duration` 设为至少 `{$seconds}s`
+    [cut-short] 运行提前结束了一个故障，这段时间可能因此偏短。请把 `duration` 设为至少 `{$seconds}s`
     [share-group-unseen] 针对 poll 的检查看不到共享组的消费者
     [keys-may-move] 生产者的哈希方式不同或分区数有变化，key 本来就可能换分区（对消费组的影响见 `reordered`）
     [not-calm] 场景不满足 `calm` 的条件，或运行没有完成
