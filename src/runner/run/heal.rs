@@ -13,7 +13,7 @@ use faultline_world::Time;
 
 use super::mirror::Remote;
 use super::progress::{Missing, Waited};
-use super::supervisor::{PHASE_MAX, Supervisor, holds_for_all};
+use super::supervisor::{OVERTIME_MAX, PHASE_MAX, Supervisor, holds_for_all};
 use crate::nemesis::Nemesis;
 use crate::recorder::RunState;
 
@@ -65,9 +65,7 @@ impl Supervisor {
     pub async fn recover(&self, deadline: Time) -> Result<(), String> {
         let what = "the workloads to end after everything was healed";
         let ended = self.wait(what, deadline, |state| state.busy.is_empty()).await;
-        if self.variant.producers().any(|(.., config)| config.acks == Acks::Zero) {
-            self.await_unacknowledged().await;
-        }
+        self.await_unacknowledged().await?;
 
         let partitions = self.partitions();
         let are_in_sync = self.await_replicas(&partitions).await;
@@ -93,22 +91,48 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until the logs stand still. A producer with acks=0 ends while its last records are on
-    /// their way.
-    pub async fn await_unacknowledged(&self) {
+    /// A producer with acks=0 ends while its last records are on their way. They are not lost, so
+    /// the final read must wait for them.
+    async fn await_unacknowledged(&self) -> Result<(), String> {
+        let mut topics = Vec::new();
+        for (topic, _, config) in self.variant.producers() {
+            if config.acks == Acks::Zero {
+                topics.push(topic);
+            }
+        }
+        if topics.is_empty() || self.await_still_logs(PHASE_MAX, |_| true).await {
+            return Ok(());
+        }
+
+        // A member can write to another topic forever, if it retries a transaction that must fail.
+        let is_own = |id: &TopicPartition| topics.iter().any(|topic| id.plain().is_of(topic));
+        let have_arrived = self.await_still_logs(OVERTIME_MAX, is_own).await;
+        if have_arrived { Ok(()) } else { Err("the records with acks=0 to arrive".to_owned()) }
+    }
+
+    /// Waits until some logs of the users' topics stand still, and returns whether they do in time.
+    pub async fn await_still_logs(
+        &self,
+        timeout: Duration,
+        is_awaited: impl Fn(&TopicPartition) -> bool,
+    ) -> bool {
         let log_ends = || -> Vec<_> {
             let state = self.recorder.state();
             let partitions = state.cluster.partitions.values();
-            let of_users = partitions.filter(|partition| !is_internal(&partition.id.name));
-            of_users.map(Partition::leader_log_end).collect()
+            let awaited = partitions.filter(|it| !is_internal(&it.id.name) && is_awaited(&it.id));
+            awaited.map(Partition::leader_log_end).collect()
         };
 
-        let deadline = self.testbed.now() + PHASE_MAX;
+        let deadline = self.testbed.now() + timeout;
         let mut before = Vec::new();
-        while before != log_ends() && self.testbed.now() < deadline {
+        while before != log_ends() {
+            if self.testbed.now() >= deadline {
+                return false;
+            }
             before = log_ends();
             self.wait_at_most(Duration::from_secs(1), |_| false).await;
         }
+        true
     }
 
     /// Returns whether every replica gets in sync. The timeout is extended while the lag shrinks,

@@ -410,7 +410,7 @@ impl<'a> Remote<'a> {
         }
 
         // The last requests of the mirror may still be on their way.
-        target.await_unacknowledged().await;
+        target.await_still_logs(PHASE_MAX, |_| true).await;
         target.recover(target.testbed.now() + PHASE_MAX).await?;
 
         let violations = target.recorder.state().cluster.violations.clone();

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use faultline_checker::{RunOutcome, examine};
+use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_run_report::{Check, CheckedRun};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
+use faultline_trace::TraceKind;
 
 fn text_of(name: &str) -> String {
     std::fs::read_to_string(format!("tests/fixtures/verdicts/{name}.toml")).unwrap()
@@ -49,6 +51,35 @@ fn the_final_read_continues_while_it_makes_progress() {
 fn healing_waits_for_a_long_log_recovery() {
     let outcome = passed("long-log-recovery");
     assert!(outcome.ended_at.since(outcome.started_at) > Duration::from_secs(330));
+}
+
+#[test]
+fn healing_waits_for_the_last_records_with_acks_0() {
+    let outcome = passed("acks-0-on-narrow-link");
+    let began = outcome.timeline.final_read_at().unwrap();
+    assert!(began.since(outcome.started_at) > Duration::from_mins(10));
+}
+
+#[test]
+fn the_events_of_a_log_do_not_count_for_its_deleted_namesake() {
+    let outcome = passed("two-logs-of-one-name");
+
+    let mut of_broker = Vec::new();
+    for event in outcome.trace.iter().filter(|event| event.machine.as_str() == "broker-1") {
+        match &event.what {
+            TraceKind::Observed(Observation::Log(of, LogEvent::Loaded { .. })) => {
+                of_broker.push(format!("loads {}", of.name));
+            }
+            TraceKind::Observed(Observation::Log(of, LogEvent::Appended { .. })) => {
+                of_broker.push(format!("appends {}", of.name));
+            }
+            _ => {}
+        }
+    }
+    let old_load = of_broker.iter().rposition(|it| it == "loads orders-1").unwrap();
+    let (before, after) = of_broker.split_at(old_load);
+    assert!(before.iter().any(|it| it == "loads orders#2-1"), "{before:?}");
+    assert!(after.iter().any(|it| it == "appends orders#2-1"), "{after:?}");
 }
 
 #[test]
