@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use faultline_checker::reference::{CalmRun, Promise, Seen, Sight};
+use faultline_checker::reference::{CalmRun, Seen, Sight};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::calm::Change;
 use faultline_scenario::{Role, Variant, calm, parse};
 use faultline_trace::{MemberEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
@@ -151,24 +150,19 @@ fn an_interrupted_initialization_must_be_retried() {
 }
 
 #[test]
-fn only_the_failure_of_a_server_interrupts_an_initialization() {
-    let file = parse("calm", "", INTERRUPTED_INITIALIZATION).expect("it is valid");
-    let variant = &file.variants[0];
-    let mut steps = calm::steps(variant, None).expect("it is calm");
-    for change in steps.iter_mut().flat_map(|step| &mut step.changes) {
-        if *change == Change::ServerExit {
-            *change = Change::MessageFailure;
+fn only_a_new_coordinator_of_the_group_interrupts_an_initialization() {
+    let elect_for_other_groups = |evidence: &mut Evidence| {
+        for seen in &mut evidence.seen {
+            if let Sight::CoordinatorElected { index } = &mut seen.sight {
+                *index += 1;
+            }
         }
-    }
-
-    let is_reported = |seed| {
-        let outcome = run_one(&file, 0, seed, RunOptions::default());
-        let seen = outcome.seen.as_ref().expect("it was compared");
-        let history = &outcome.history;
-        let run = CalmRun { variant, steps: &steps, origin: outcome.started_at, history, seen };
-        run.check().is_err_and(|found| found.promise == Promise::Assignment)
     };
-    assert!((file.seed..file.seed + 100).any(is_reported));
+    check(
+        INTERRUPTED_INITIALIZATION,
+        elect_for_other_groups,
+        "no member of jobs has it. That was in step 4",
+    );
 }
 
 #[test]

@@ -301,10 +301,20 @@ impl<'a> Model<'a> {
             Sight::Event(TraceKind::OffsetReset { group, partition, offset }) => {
                 self.groups.get_mut(group).expect("it has members").reset(now, *partition, *offset)
             }
+            Sight::CoordinatorElected { index } => {
+                for group in self.shares.values_mut() {
+                    group.note_election(now, *index);
+                }
+                Ok(())
+            }
             Sight::Settled => {
+                for group in self.shares.values_mut() {
+                    group.end_step(now);
+                }
+
                 self.logs.check_sends(now)?;
                 self.groups.values_mut().try_for_each(|group| group.check_settled(now))?;
-                self.shares.values_mut().try_for_each(|group| group.check_settled(now))?;
+                self.shares.values().try_for_each(|group| group.check_settled(now))?;
                 self.readers.values().try_for_each(|reader| reader.check_settled(now))
             }
             Sight::Partitions(_) | Sight::Config { .. } | Sight::Offsets { .. } if !is_settled => {

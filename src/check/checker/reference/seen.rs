@@ -1,9 +1,11 @@
 //! What the callers of a cluster see. The reference model gets nothing else, except for
-//! [`Sight::StoppedByDeposedCoordinator`].
+//! [`Sight::StoppedByDeposedCoordinator`] and [`Sight::CoordinatorElected`].
 
 use std::collections::BTreeMap;
 
 use faultline_protocol::TopicPartition;
+use faultline_protocol::coordinators::OFFSETS_TOPIC;
+use faultline_protocol::observe::{Observation, ReplicaEvent};
 use faultline_trace::{SendEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -51,6 +53,11 @@ pub enum Sight {
     /// A producer has got a fatal error from a deposed coordinator, which is a defect of Kafka.
     /// Only the checker knows the origin of that error.
     StoppedByDeposedCoordinator,
+    /// A broker has begun to lead this partition of `__consumer_offsets`. Its groups may have no
+    /// running member that could see this.
+    CoordinatorElected {
+        index: i32,
+    },
     /// A share consumer has got the result of an acknowledgement.
     Acknowledged {
         partition: Name,
@@ -102,6 +109,11 @@ impl Sight {
             | TraceKind::ReadFailed { .. }
             | TraceKind::OffsetReset { .. }
             | TraceKind::Phase(_) => Some(Sight::Event(event.clone())),
+            TraceKind::Observed(Observation::Replica(log, ReplicaEvent::BecameLeader { .. }))
+                if log.topic.as_str() == OFFSETS_TOPIC =>
+            {
+                Some(Sight::CoordinatorElected { index: log.partition })
+            }
             _ => None,
         }
     }

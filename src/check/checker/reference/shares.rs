@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use faultline_protocol::coordinators::partition_for;
 use faultline_scenario::Workload;
-use faultline_scenario::calm::{Change, Step};
+use faultline_scenario::calm::Change;
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -31,6 +32,8 @@ pub struct ShareGroup<'a> {
     /// The partitions whose initialization may have been interrupted, each with the time by which
     /// the coordinator has retried it.
     interrupted: BTreeMap<Name, Time>,
+    /// A failure or an administrator has given the group another coordinator in the current step.
+    has_new_coordinator: bool,
     /// The deliveries of each record, by its partition and its offset.
     records: BTreeMap<(Name, i64), Vec<Delivery>>,
     /// The last time at which it was still catching up.
@@ -76,6 +79,7 @@ impl<'a> ShareGroup<'a> {
             members: BTreeMap::new(),
             initialized: BTreeSet::new(),
             interrupted: BTreeMap::new(),
+            has_new_coordinator: false,
             records: BTreeMap::new(),
             busy_at: Time::ZERO,
         }
@@ -258,23 +262,34 @@ impl<'a> ShareGroup<'a> {
         })
     }
 
-    /// A group gets a new partition only when its coordinator has initialized the state. If a
-    /// failure interrupts that, the coordinator waits for its retry interval. That wait begins
-    /// again whenever the group's topics are loaded or stored
-    /// (`GroupMetadataManager.subscribedTopicsChangeMap` and `replay`).
-    fn note_interruptions(&mut self, now: Now<'_>) {
-        let retried_by = now.at + self.initialize_retry_interval;
-        let may_interrupt = may_move_coordinator(now.step);
+    /// Takes the election of a leader for the partition `index` of `__consumer_offsets`.
+    pub fn note_election(&mut self, now: Now<'_>, index: i32) {
+        let partitions = self.run.variant.cluster.config.groups.offsets_topic_num_partitions;
+        let is_own = index == partition_for(&self.name, partitions);
+
+        // The first election comes with the creation of that topic, and interrupts nothing.
+        if is_own && (now.step.has_outage() || now.step.moves_leaders()) {
+            self.has_new_coordinator = true;
+        }
+    }
+
+    /// A group gets a new partition only when its coordinator has initialized the state. A new
+    /// coordinator continues that only after its retry interval. This wait begins again whenever
+    /// the group's topics are loaded or stored (`GroupMetadataManager.subscribedTopicsChangeMap`
+    /// and `replay`).
+    pub fn end_step(&mut self, now: Now<'_>) {
+        let has_loaded_topics = std::mem::take(&mut self.has_new_coordinator);
         let may_store_topics =
             now.step.request().is_some() && !now.step.changes.iter().all(is_quiet);
-        if may_interrupt || may_store_topics {
-            for due in
-                self.interrupted.values_mut().filter(|due| now.origin + now.step.begins < **due)
-            {
+        let retried_by = now.at + self.initialize_retry_interval;
+
+        if has_loaded_topics || may_store_topics {
+            let step_began = now.origin + now.step.begins;
+            for due in self.interrupted.values_mut().filter(|due| step_began < **due) {
                 *due = retried_by;
             }
         }
-        if !may_interrupt {
+        if !has_loaded_topics {
             return;
         }
 
@@ -287,9 +302,7 @@ impl<'a> ShareGroup<'a> {
         }
     }
 
-    pub fn check_settled(&mut self, now: Now<'_>) -> Kept {
-        self.note_interruptions(now);
-
+    pub fn check_settled(&self, now: Now<'_>) -> Kept {
         let group = self.name;
         for (&member, owned) in &self.members {
             for partition in now.topics.partitions(self.topic_of(member)) {
@@ -325,12 +338,6 @@ impl<'a> ShareGroup<'a> {
         }
         Ok(())
     }
-}
-
-/// Whether a group coordinator may lose its place, or fail to commit a write.
-fn may_move_coordinator(step: &Step) -> bool {
-    let is_of_server = step.has_outage() && !step.changes.contains(&Change::MessageFailure);
-    is_of_server || step.moves_leaders()
 }
 
 /// A new leader knows no locks, and a lock ends with its member's connection.
