@@ -2,7 +2,8 @@
 //! is checked when records become committed, and when a replica joins. A member that holds other
 //! records instead breaks `strong-isr`.
 
-use faultline_trace::{covering, range};
+use faultline_protocol::observe::TruncationReason;
+use faultline_trace::{Gone, covering, range};
 
 use super::leader_completeness::{hole_in_committed_log, lost_copy, unheard_loss};
 use crate::rules::prelude::*;
@@ -117,6 +118,7 @@ pub fn why_lacking(
 
     lost_copy(state, partition, member, offset)
         .filter(|loss| !is_outdated(loss))
+        .or_else(|| forgotten_offset(state, partition, member, offset))
         .or_else(|| {
             state
                 .search_exemptions(Durability, Subject::Replica(partition.id, member))
@@ -130,6 +132,23 @@ pub fn why_lacking(
                 .find()
         })
         .or_else(|| unheard_loss(state, partition, leader, offset..offset + 1))
+}
+
+/// The defect by which a follower has truncated a record that it had deleted, and has thereby
+/// forgotten that this offset is taken.
+pub fn forgotten_offset(
+    state: &ClusterState,
+    partition: &Partition,
+    broker: BrokerId,
+    offset: Offset,
+) -> Option<Exemption> {
+    let gone = partition.replica(broker)?.log.gone(offset);
+    if gone != Gone::Truncated(TruncationReason::HighWatermark) {
+        return None;
+    }
+
+    let search = state.search_exemptions(Durability, Subject::Replica(partition.id, broker));
+    search.by(Cause::DeletedRecordsWithoutEpochs).covering(offset).find()
 }
 
 /// Whether `member` has led since its power loss, and `leader` came after that.

@@ -5,7 +5,6 @@
 //! power. A disk that lies exempts only what its own machine lost. A crash of a process, an orderly
 //! stop or a network fault never exempts the loss of a record that nobody has deleted.
 
-use faultline_protocol::observe::TruncationReason;
 use faultline_trace::{Gone, range};
 
 use crate::rules::prelude::*;
@@ -67,14 +66,19 @@ pub fn loss(
     }
 
     let from = lacks.unwrap_or(leader.log.log_end());
-    let (_, lost) = leader.log.removal(from);
-    let offsets = from..lost.end.max(end);
+    let lacking_from = |first| first..leader.log.removal(first).1.end.max(end);
+    let offsets = lacking_from(from);
     let missed = state
         .search_exemptions(Durability, Subject::Partition(id))
         .covering(from)
         .find_by(|span| span.exemption().cause() != Cause::LateIsrChange);
-    if let Some(exemption) = missed.or_else(|| lost_by_disk(state, partition, leader, from)) {
+    if let Some(exemption) = missed {
         return Some((exemption, offsets));
+    }
+
+    let undeleted = after_deleted(partition, leader, from);
+    if let Some(exemption) = lost_by_disk(state, partition, leader, undeleted) {
+        return Some((exemption, lacking_from(undeleted)));
     }
 
     // The remaining causes explain only committed records. A hidden epoch does not shorten a log.
@@ -94,8 +98,17 @@ pub fn loss(
     Some((restart, from..restarted_at))
 }
 
-/// The power loss, disk fault or old checkpoint that took a new leader's records from `from` on, if
-/// Kafka could not have known a better replica.
+/// The first offset from `from` on that a replica must account for. Nobody misses deleted records,
+/// so a truncation that took only those needs no reason.
+fn after_deleted(partition: &Partition, replica: &Replica, from: Offset) -> Offset {
+    match replica.log.removal(from) {
+        (Gone::Truncated(_), taken) if taken.end <= partition.expired_to => taken.end,
+        _ => from,
+    }
+}
+
+/// The power loss or disk fault that took a new leader's records from `from` on, if Kafka could not
+/// have known a better replica.
 fn lost_by_disk(
     state: &ClusterState,
     partition: &Partition,
@@ -103,15 +116,6 @@ fn lost_by_disk(
     from: Offset,
 ) -> Option<Exemption> {
     let lost = lost_copy(state, partition, leader.broker, from)?;
-
-    // That truncation took only deleted records, so any later ones need a reason of their own.
-    if lost.cause() == Cause::DeletedRecordsWithoutEpochs {
-        let (_, truncated) = leader.log.removal(from);
-        if truncated.end < partition.high_watermark {
-            return lost_by_disk(state, partition, leader, truncated.end);
-        }
-        return Some(lost);
-    }
 
     // The ISR may also be empty, if the leader was fenced again before it heard of its election.
     let is_last = partition.isr.iter().all(|member| *member == leader.broker);
@@ -175,11 +179,6 @@ pub fn lost_copy(
             Some(power_loss?.causing(Cause::DiskReplaced))
         }
         Gone::FlushedAndLost | Gone::Restart => corruption(),
-        Gone::Truncated(TruncationReason::HighWatermark) => state
-            .search_exemptions(Durability, Subject::Replica(id, broker))
-            .by(Cause::DeletedRecordsWithoutEpochs)
-            .covering(offset)
-            .find(),
         Gone::NeverHad | Gone::Truncated(_) | Gone::Expired | Gone::TopicDeleted => None,
     }
 }

@@ -162,6 +162,7 @@ impl ClusterState {
             .hit_if(lacks.is_some() && epoch < partition.elected_epoch());
         let violation = leader_completeness::check(partition, broker, epoch, lacks);
         self.note_allowed_losses(index, broker, lacks);
+        self.note_forgotten_offsets(index, broker, lacks);
 
         // An unclean change in a later epoch has yet to take effect.
         let subject = Subject::Partition(id);
@@ -227,6 +228,23 @@ impl ClusterState {
                     .follow(self.now, Durability, Subject::Records(id), damage)
                     .over(holes);
             }
+        }
+    }
+
+    /// A new leader that has forgotten its deleted records gives their offsets to new ones. That
+    /// exempts exactly these offsets, so any later record that it lacks needs a reason of its own.
+    fn note_forgotten_offsets(&mut self, index: usize, broker: BrokerId, lacks: Option<Offset>) {
+        let (partition, leader) = self.view(index, broker);
+        let id = partition.id;
+        let from = lacks.unwrap_or(leader.log.log_end());
+        let (_, forgotten) = leader.log.removal(from);
+
+        let defect = candidate_completeness::forgotten_offset(self, partition, broker, from);
+        let Some(defect) = defect else { return };
+        for (guarantee, subject) in
+            [(Order, Subject::Offsets(id)), (Durability, Subject::Records(id))]
+        {
+            self.exemptions.follow(self.now, guarantee, subject, defect).over(forgotten.clone());
         }
     }
 
