@@ -1,10 +1,12 @@
 //! The verdict of `faultline run` covers the further seeds that it has played.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use faultline_fuzz::generate::service::{Settings, services};
 use faultline_testkit::sample;
+use itertools::{Itertools as _, iproduct};
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::{Value, json};
@@ -15,6 +17,13 @@ use crate::answers::{directory_with, shell};
 const ON_SLOW_LINKS: &str = include_str!("../fixtures/verdicts/acks-1-passes.toml");
 /// Its only event is the end of a member, which skips a record on some seeds.
 const ON_SOME_SEEDS: &str = include_str!("../fixtures/verdicts/offset-stored-before-work.toml");
+
+const THIN_LOAD: &str = "# Few records are in flight, so only one seed in 25 loses one.
+topic = [{ name = 't', partitions = 2, replication-factor = 3 }]
+workload = [{ kind = 'produce', topic = 't', acks = 1, records = 100, rate = 5 }]
+fault = [{ at = '7300ms', do = 'crash', target = 'leader(t-0)', for = '20s' }]
+expect.'*' = { lost = 0 }
+";
 
 /// It expects nothing and has no fault, so it gets no further seed.
 const IDLE: &str = "# Two records arrive.
@@ -68,14 +77,34 @@ fn a_failure_on_slow_links_has_a_file_a_page_and_a_fix_that_passes() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_fix_for_the_own_links_also_gets_what_slow_links_need() {
-    let text = ON_SLOW_LINKS.replace("crash\"", "power-loss\"");
-    let here = directory_with(&text.replace("leader(orders-0)", "brokers"));
+    // With so thin a load, flushing is enough on all seeds of the first search.
+    let text = ON_SLOW_LINKS.replace("records = 300, rate = 100", "records = 30, rate = 10");
+    let text = text.replace("crash\"", "power-loss\"").replace("leader(orders-0)", "brokers");
+    let here = directory_with(&text);
     let (code, runs) = runs_of("mine.toml", here.path());
 
     let fix = &runs[0]["fixes"][0];
     assert_eq!((code, &runs[0]["saved_as"], &fix["kind"]), (1, &Value::Null, &json!("fix")));
     assert_eq!(fix["set"], json!(["flush.messages=1", "acks=all"]));
-    assert_eq!(in_folder("--set flush.messages=1 --set acks=all", here.path()).0, 0);
+    let options = "--set flush.messages=1 --set acks=all";
+    assert_eq!(in_folder(options, here.path()).0, 0);
+
+    let saved = |name: &str| fs::read_to_string(here.path().join("reports/mine").join(name));
+    let confirming = saved("confirm/mine-with-fix.toml").unwrap();
+    assert!(confirming.contains("\"flush.messages\" = 1"), "{confirming}");
+    assert!(confirming.contains("acks = \"all\""), "{confirming}");
+    assert!(saved("report.html").unwrap().contains("With the fix"));
+
+    // The price is the least rise on three seeds without faults.
+    let calm = text.lines().filter(|line| !line.starts_with("fault"));
+    let calm = directory_with(&Vec::from_iter(calm).join("\n"));
+    let [before, after] = ["", options].map(|options| {
+        let (_, runs) = runs_of(&format!("mine.toml --seeds 3 {options}"), calm.path());
+        let medians = runs.iter().map(|run| &run["produce_latency_ms"]["p50"]);
+        Vec::from_iter(medians.map(|ms| ms.as_f64().unwrap()))
+    });
+    let rises_ms = before.iter().zip(after).map(|(before, after)| (after - before).ceil() as u64);
+    assert_eq!(fix["latency_rise_ms"], json!(rises_ms.min()));
 }
 
 #[test]
@@ -129,15 +158,102 @@ fn each_variant_with_a_limit_gets_seeds_whatever_the_others_show() {
 
 #[test]
 fn a_thin_load_gets_enough_seeds_on_slow_links() {
-    let here = directory_with(
-        "# Few records are in flight, so only one seed in 25 loses one.
-        topic = [{ name = 't', partitions = 2, replication-factor = 3 }]
-        workload = [{ kind = 'produce', topic = 't', acks = 1, records = 100, rate = 5 }]
-        fault = [{ at = '7300ms', do = 'crash', target = 'leader(t-0)', for = '20s' }]
-        expect.'*' = { lost = 0 }",
-    );
+    let here = directory_with(THIN_LOAD);
     let (code, runs) = in_folder("", here.path());
     assert!(code == 1 && runs[0]["saved_as"].is_string(), "{}", runs[0]["slow_links"]);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_failure_on_few_seeds_gets_its_fix() {
+    let here = directory_with(THIN_LOAD);
+    let (_, runs) = runs_of("mine.toml", here.path());
+
+    let (slow, fix) = (&runs[0]["slow_links"], &runs[0]["fixes"][0]);
+    let failed = slow["failed"].as_array().unwrap().len() as u64;
+    assert!(failed * 16 < slow["seeds"].as_u64().unwrap(), "{slow}");
+    assert_eq!((&fix["kind"], &fix["set"]), (&json!("fix"), &json!(["acks=all"])));
+    assert!(fix["passed"].as_u64().unwrap() > 100, "{fix}");
+}
+
+/// A small file whose only limit is `lost = 0`.
+fn with_outage(acks: &str, rate: u64, action: &str) -> String {
+    let load = format!("rate = {rate}, records = {}", rate * 4);
+    format!(
+        "# No record is lost.
+        topic = [{{ name = 't', replication-factor = 3 }}]
+        workload = [{{ kind = 'produce', topic = 't', acks = '{acks}', {load} }}]
+        fault = [{{ at = '2s', do = '{action}', target = 'leader(t-0)', for = '12s' }}]
+        expect.'*' = {{ lost = 0 }}"
+    )
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_file_that_passes_hardly_ever_fails_on_many_more_slow_seeds() {
+    const SEEDS: usize = 400;
+    let cases = iproduct!([2, 5, 20], ["crash", "power-loss", "isolate", "restart"], ["1", "all"]);
+
+    let mut passes = 0;
+    for (rate, action, acks) in sample(2, cases) {
+        let here = directory_with(&with_outage(acks, rate, action));
+        let (code, runs) = in_folder("", here.path());
+        if code != 0 {
+            continue;
+        }
+        passes += 1;
+
+        let set = options_of(&runs[0]["slow_links"]);
+        let more = format!("mine.toml {set} --seed 1000 --seeds {SEEDS} --no-experiments");
+        let (_, each) = runs_of(&more, here.path());
+        let failed = each.iter().filter(|run| run["claim"] == "refuted").count();
+        assert_eq!(each.len(), SEEDS);
+        assert!(failed * 50 <= SEEDS, "{failed} fail with acks={acks}, rate {rate} and {action}");
+    }
+    assert!(passes > 0);
+}
+
+/// The options for the key `set` of a fix, or of slow links.
+fn options_of(report: &Value) -> String {
+    let set = report["set"].as_array().expect("it has options");
+    set.iter().map(|it| format!("--set '{}'", it.as_str().unwrap())).join(" ")
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_fix_says_that_it_needs_short_faults_only_if_it_fails_with_longer_ones() {
+    let file = |[topic, producer, limit]: [&str; 3], action: &str, length_s: u64| {
+        format!(
+            "# The outage does no harm.
+            duration = '{}s'
+            cluster.latency = '300us..2ms'
+            topic = [{{ name = 't', {topic} }}]
+            workload = [{{ kind = 'produce', topic = 't', acks = 'all', rate = 2, {producer} }}]
+            fault = [{{ at = '4s', do = '{action}', target = 'broker(1)', for = '{length_s}s' }}]
+            expect.'*' = {{ {limit} }}",
+            length_s + 20
+        )
+    };
+    let impatient = "config = { 'delivery.timeout.ms' = 5000, 'request.timeout.ms' = 2000 }";
+    let systems = [
+        ["replication-factor = 1", "keys = 1", "write-outage = '< 35s'"],
+        ["replicas = [[1]]", impatient, "failed = 0"],
+        ["replication-factor = 3", impatient, "failed = 0"],
+    ];
+
+    let mut answers = BTreeSet::new();
+    for (action, system) in sample(3, iproduct!(["crash", "pause", "isolate"], systems)) {
+        let here = directory_with(&file(system, action, 50));
+        let (_, runs) = runs_of("mine.toml", here.path());
+        let fix = &runs[0]["fixes"][0];
+
+        let longer = directory_with(&file(system, action, 150));
+        let arguments = format!("mine.toml {} --seed {}", options_of(fix), runs[0]["seed"]);
+        let (code, _) = runs_of(&format!("{arguments} --no-experiments"), longer.path());
+        assert_eq!(fix["needs_short_faults"], json!(code != 0), "{action} with {system:?}: {fix}");
+        answers.insert(code);
+    }
+    assert_eq!(answers, BTreeSet::from([0, 1]));
 }
 
 #[test]

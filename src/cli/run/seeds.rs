@@ -29,7 +29,8 @@ impl Writer<'_> {
         // In a folder, the other cores have scenarios of their own.
         let is_alone = self.scenarios.len() == 1;
         let workers = Workers::new(if is_alone { self.jobs } else { 1 });
-        let _spinner = is_alone.then(|| pool::spinner_of_experiments(workers.clone()));
+        let _spinner =
+            if is_alone { Some(pool::spinner_of_experiments(workers.clone())) } else { None };
 
         let mut own = lock(&self.collected[scenario]).reports.clone();
         let runs = Vec::from_iter(own.iter().map(|(index, run)| (self.tasks[*index].variant, run)));

@@ -419,6 +419,8 @@ pub(crate) struct Lab<'a> {
     budget: Budget,
     left: Budget,
     renewals: u32,
+    /// Otherwise only the events of the budget limit the trials.
+    counts_runs: bool,
     /// The current step must leave this much to later ones.
     reserved: Budget,
     /// The trials that are paid for.
@@ -453,6 +455,7 @@ impl<'a> Lab<'a> {
             budget,
             left: budget,
             renewals: 0,
+            counts_runs: true,
             reserved: Budget::NONE,
         }
     }
@@ -538,8 +541,21 @@ impl<'a> Lab<'a> {
 
     /// The trials that the current step can pay for, if each costs as much as the run under test.
     fn affordable_trials(&self) -> u64 {
-        let free = self.left.minus(self.reserved);
-        free.runs.min(free.events / cost(&self.original.report).max(1))
+        let by_events = self.trials_in_free_events() as u64;
+        if self.counts_runs {
+            by_events.min(self.left.minus(self.reserved).runs)
+        } else {
+            by_events
+        }
+    }
+
+    /// The same, if their number did not count.
+    pub(crate) fn trials_in_free_events(&self) -> usize {
+        (self.left.minus(self.reserved).events / cost(&self.original.report).max(1)) as usize
+    }
+
+    pub(crate) fn count_only_events(&mut self) {
+        self.counts_runs = false;
     }
 
     /// The trials that the whole budget pays for, if each costs as much as the run under test.

@@ -70,15 +70,26 @@ pub fn investigate(
     report: &mut CheckedRun,
     resources: impl Into<Resources>,
 ) {
+    let file = File::new(scenario, variant, text);
+    if let Some((experiment, found)) = examine_question(&file, report, Changes::All, resources) {
+        report.add_experiment(experiment, found.map(|(fix, _)| fix));
+    }
+}
+
+/// Experiments on the metric in question. Returns `None` if the run has no such harm.
+fn examine_question(
+    file: &File<'_>,
+    report: &CheckedRun,
+    changes: Changes<'_>,
+    resources: impl Into<Resources>,
+) -> Option<(Experiment, Option<(Fix, Parts)>)> {
     if !has_harm(report) {
-        return;
+        return None;
     }
 
     let goal = goal::of(report).expect("it has harm");
     let lead = report.first_occurrence().expect("it has a goal");
-    let file = File::new(scenario, variant, text);
-    let (experiment, fix) = examine(&file, report, lead, goal, Changes::All, resources.into());
-    report.add_experiment(experiment, fix.map(|(fix, _)| fix));
+    Some(examine(file, report, lead, goal, changes, resources.into()))
 }
 
 /// Finds the faults that one `harm` of a run needs, whether or not the answer is about it. The
@@ -119,7 +130,7 @@ fn examine(
     report: &CheckedRun,
     lead: &Occurrence,
     goal: Goal,
-    changes: Changes,
+    changes: Changes<'_>,
     mut resources: Resources,
 ) -> (Experiment, Option<(Fix, Parts)>) {
     let budget = resources.budget;
@@ -148,6 +159,12 @@ fn examine(
     if shows_harm {
         lab.reserve(budget.part(1, 2));
         progress = survey.extend(&mut lab);
+
+        // A file that fails needs its fix, however seldom it fails.
+        let is_owed = goal.must_pass && matches!(changes, Changes::All | Changes::Given(_));
+        if is_owed && progress.is_ok() && !survey.is_enough() {
+            progress = survey.extend_for_rare_harm(&mut lab);
+        }
         experiment.seeds = survey.seeds();
         experiment.recurs = survey.damaged.len();
         experiment.is_testable = survey.is_enough();
@@ -158,7 +175,7 @@ fn examine(
     }
 
     let mut fix = None;
-    if (experiment.is_testable || !shows_harm) && changes != Changes::None {
+    if (experiment.is_testable || !shows_harm) && !matches!(changes, Changes::None) {
         let subject = FailingRun { file, report, lead, goal, copy: copy.as_ref(), changes };
         let found = fixes::find(&mut lab, &subject, &survey, &experiment.causes);
         experiment.trials = found.trials;

@@ -1,25 +1,70 @@
 //! Plays a fix once more as `faultline run` would, so that the printed options pass.
 //!
 //! A search knows only the links of its own failure. With acks=1, flushing ends a loss on fast
-//! links, and slow ones then show another. So a fix that fails gets a search of its own, whose
-//! change is added to it.
+//! links, and slow ones then show another. So a fix that fails gets a search of its own. The parts
+//! of both become one change, which is measured against the first failure as any other is.
 
 use std::sync::Arc;
 
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse, with_overrides};
-use faultline_verdict::{Check, CheckedRun, Fix, FixKind, FurtherSeeds, Text, Verdict};
+use faultline_verdict::{Check, CheckedRun, Fix, FixKind, FurtherSeeds, Verdict};
 
-use crate::edit::without_repeats;
+use crate::edit::File;
+use crate::fixes::Changes;
 use crate::lab::{Budget, Resources, Sweep, Workers};
+use crate::parts::Parts;
 use crate::seeds::{FailingSeed, Seeds, try_seeds};
-use crate::{investigate, with_only};
+use crate::{examine_question, with_only};
 
 /// One further search is for the other kind of links, and one for a rare seed.
 const FURTHER_SEARCHES_MAX: usize = 2;
 
 /// A scenario, with the text from which it was read.
 pub type Source<'a> = (&'a Scenario, &'a str);
+
+/// As [`investigate`](crate::investigate), for a file whose verdict covers further seeds. The
+/// `report` is a run of the `failing` scenario, which is the user's `own` or its copy on slow
+/// links. A change that still fails in the end is only the closest one.
+pub fn investigate_all_seeds(
+    own: Source<'_>,
+    (failing, text): Source<'_>,
+    variant: usize,
+    report: &mut CheckedRun,
+    resources: Resources,
+) {
+    let recheck = Recheck {
+        own,
+        file: File::new(failing, variant, text),
+        report,
+        budget: resources.budget,
+        workers: resources.workers.clone(),
+        sweep: resources.sweep.clone(),
+    };
+    let examined = examine_question(&recheck.file, report, Changes::All, resources);
+    let Some((mut experiment, found)) = examined else { return };
+    let Some((mut fix, parts)) = found else { return report.add_experiment(experiment, None) };
+
+    if experiment.goal.must_pass && fix.kind != FixKind::Closest {
+        let row = experiment.trials.iter_mut().find(|row| **row == fix.tried);
+        fix = recheck.complete(fix, parts);
+        if let Some(row) = row {
+            row.clone_from(&fix.tried);
+        }
+    }
+    report.add_experiment(experiment, Some(fix));
+}
+
+/// The failure that an answer is about, and the means for further searches.
+struct Recheck<'a> {
+    own: Source<'a>,
+    /// The file that the `report` is a run of.
+    file: File<'a>,
+    report: &'a CheckedRun,
+    budget: Budget,
+    workers: Arc<Workers>,
+    sweep: Option<Sweep>,
+}
 
 /// The user's file with a fix.
 struct Changed {
@@ -28,62 +73,49 @@ struct Changed {
     variant: usize,
 }
 
-/// As [`investigate`], for a file whose verdict covers further seeds. The `report` is a run of the
-/// `failing` scenario, which is the user's `own` or its copy on slow links. A change that still
-/// fails in the end is only the closest one.
-pub fn investigate_all_seeds(
-    own: Source<'_>,
-    (failing, text): Source<'_>,
-    variant: usize,
-    report: &mut CheckedRun,
-    resources: Resources,
-) {
-    let (budget, workers) = (resources.budget, resources.workers.clone());
-    investigate(failing, variant, text, report, resources);
+impl Recheck<'_> {
+    /// Extends a fix until the user's file passes with it.
+    fn complete(&self, mut fix: Fix, mut parts: Parts) -> Fix {
+        for searches in 0.. {
+            let changed = self.apply(&mut fix);
+            let Some(seeds) = changed.play(&self.workers) else { break };
+            let Some(failure) = &seeds.failure else { break };
 
-    let must_pass = report.experiment.as_ref().is_some_and(|it| it.goal.must_pass);
-    let Some(mut fix) = report.fix.take_if(|it| must_pass && it.kind != FixKind::Closest) else {
-        return;
-    };
-
-    for searches in 0.. {
-        let changed = Changed::of(own, report, &mut fix);
-        let Some(seeds) = changed.play(&workers) else { break };
-        let Some(failure) = &seeds.failure else { break };
-
-        let mut later = None;
-        if searches < FURTHER_SEARCHES_MAX && fix.set.is_some() {
-            later = changed.search(&seeds, failure, budget, &workers);
-        }
-        match later {
-            Some(later) => extend(&mut fix, later, report),
-            None => {
+            if searches < FURTHER_SEARCHES_MAX
+                && fix.set.is_some()
+                && let Some(later) = self.search(&changed, &seeds, failure)
+                && let Some(whole) = self.join(&parts, later)
+            {
+                (fix, parts) = whole;
+            } else {
                 lower_to_closest(&mut fix, failure);
                 break;
             }
         }
+        fix
     }
-    report.fix = Some(fix);
-}
 
-impl Changed {
-    /// Also corrects how the user's `own` file gets the `fix` of a report.
-    fn of((own, own_text): Source<'_>, report: &CheckedRun, fix: &mut Fix) -> Changed {
+    /// Gives the user's file a fix, and corrects what the fix says about how to do that.
+    fn apply(&self, fix: &mut Fix) -> Changed {
+        let (own, own_text) = self.own;
+
         // The options may be those for a copy on slow links, which the user's file refuses.
         let with_options = fix.set.as_ref().and_then(|set| with_overrides(own, own_text, set).ok());
-        let (text, scenario) = with_options.unwrap_or_else(|| {
+        if with_options.is_none() {
             fix.set = None;
-            if report.saved_as.is_some() {
+            if self.report.saved_as.is_some() {
                 fix.caveats.push("only-on-slow-links");
             }
+        }
+        let (text, scenario) = with_options.unwrap_or_else(|| {
             let edited = parse(&own.name, &own.file, &fix.scenario).expect("its trials have run");
             (fix.scenario.clone(), edited)
         });
 
         // That copy has no axes, and a change may have replaced the value of one.
         let shared = |index: &usize| {
-            let point = &scenario.variants[*index].point;
-            point.iter().filter(|(axis, value)| report.variant.get(axis) == Some(value)).count()
+            let point = scenario.variants[*index].point.iter();
+            point.filter(|(axis, value)| self.report.variant.get(axis) == Some(value)).count()
         };
         let mut labels = scenario.variants.iter().map(|variant| Some(variant.label()));
         let named = labels.position(|label| label == fix.variant);
@@ -91,10 +123,54 @@ impl Changed {
         let variant = named.or(nearest).expect("a scenario has a variant");
 
         let has_others = scenario.variants.len() > 1;
-        fix.variant = has_others.then(|| scenario.variants[variant].label());
+        fix.variant = if has_others { Some(scenario.variants[variant].label()) } else { None };
         Changed { scenario, text, variant }
     }
 
+    /// Searches for options of `--set` that end the `failure` of a changed file.
+    fn search(
+        &self,
+        changed: &Changed,
+        seeds: &Seeds,
+        failure: &FailingSeed,
+    ) -> Option<(Fix, Parts)> {
+        let (scenario, text, variant) = match &failure.on_slow_links {
+            Some(slow) => (&slow.scenario, &slow.text, 0),
+            None => (&changed.scenario, &changed.text, changed.variant),
+        };
+
+        let outcome = run_one(scenario, variant, failure.run.seed, RunOptions::default());
+        let mut run = CheckedRun::of(scenario, variant, &outcome);
+        drop(outcome);
+        run.saved_as = failure.on_slow_links.as_ref().map(|slow| slow.scenario.file.clone());
+        run.add_seeds(seeds.own_links.clone(), seeds.slow_links.clone());
+
+        let file = File::new(scenario, variant, text);
+        let sweep = Sweep { first_seed: changed.scenario.seed, failed_seeds: run.failed_seeds() };
+        let (_, found) = examine_question(&file, &run, Changes::All, self.resources(Some(sweep)))?;
+        found.filter(|(fix, _)| fix.kind != FixKind::Closest && fix.set.is_some())
+    }
+
+    /// Measures the `earlier` parts together with those of a later fix. Returns `None` unless that
+    /// change still ends the first failure.
+    fn join(&self, earlier: &Parts, (later, added): (Fix, Parts)) -> Option<(Fix, Parts)> {
+        let parts = earlier.with(added)?;
+        let resources = self.resources(self.sweep.clone());
+        let (_, found) =
+            examine_question(&self.file, self.report, Changes::Given(&parts), resources)?;
+        let (mut whole, _) = found.filter(|(fix, _)| fix.kind != FixKind::Closest)?;
+
+        // The later search has also run the whole change, but on the links of its own failure.
+        whole.needs_short_faults |= later.needs_short_faults;
+        Some((whole, parts))
+    }
+
+    fn resources(&self, sweep: Option<Sweep>) -> Resources {
+        Resources { budget: self.budget, workers: self.workers.clone(), original: None, sweep }
+    }
+}
+
+impl Changed {
     /// Returns `None` if it passes and gets no further seeds, or after Ctrl-C.
     fn play(&self, workers: &Workers) -> Option<Seeds> {
         let Changed { ref scenario, ref text, variant } = *self;
@@ -106,84 +182,6 @@ impl Changed {
         let own_links = FurtherSeeds { failed: vec![run.seed], ..FurtherSeeds::default() };
         let failure = Some(FailingSeed { run, on_slow_links: None });
         Some(Seeds { variant, own_links, slow_links: None, failure })
-    }
-
-    /// Returns the examined run of its `failure`, if options of `--set` end that.
-    fn search(
-        &self,
-        seeds: &Seeds,
-        failure: &FailingSeed,
-        budget: Budget,
-        workers: &Arc<Workers>,
-    ) -> Option<CheckedRun> {
-        let (scenario, text, variant) = match &failure.on_slow_links {
-            Some(slow) => (&slow.scenario, &slow.text, 0),
-            None => (&self.scenario, &self.text, self.variant),
-        };
-
-        let outcome = run_one(scenario, variant, failure.run.seed, RunOptions::default());
-        let mut run = CheckedRun::of(scenario, variant, &outcome);
-        drop(outcome);
-        run.saved_as = failure.on_slow_links.as_ref().map(|slow| slow.scenario.file.clone());
-        run.add_seeds(seeds.own_links.clone(), seeds.slow_links.clone());
-
-        let sweep = Sweep { first_seed: self.scenario.seed, failed_seeds: run.failed_seeds() };
-        let resources = Resources { workers: workers.clone(), sweep: Some(sweep), ..budget.into() };
-        investigate(scenario, variant, text, &mut run, resources);
-
-        let fix = run.fix.as_ref()?;
-        if fix.kind != FixKind::Closest && fix.set.is_some() { Some(run) } else { None }
-    }
-}
-
-/// Adds the fix of a `later` run to that of a `report`, and corrects its row there.
-fn extend(fix: &mut Fix, later: CheckedRun, report: &mut CheckedRun) {
-    let harm = later.experiment.expect("it has a fix").goal.harm;
-    let later = later.fix.expect("the search has returned it");
-    let key = |setting: &str| setting.split('=').next().map(str::to_owned);
-
-    let added = later.set.expect("it is made of options");
-    let set = fix.set.as_mut().expect("only options are extended");
-    set.retain(|own| added.iter().all(|new| key(new) != key(own)));
-    set.extend(added);
-    let change = Text::joined(&Vec::from_iter(set.iter().map(Text::verbatim)), "and");
-
-    for mut step in later.steps {
-        let same = fix.steps.iter().position(|own| {
-            own.owner == step.owner && key(own.change.as_str()) == key(step.change.as_str())
-        });
-        if let Some(index) = same {
-            step.before = fix.steps.remove(index).before;
-        }
-        fix.steps.push(step);
-    }
-    fix.steps.sort_by(|one, other| one.owner.cmp(&other.owner));
-
-    for cost in later.costs {
-        match fix.costs.iter_mut().find(|own| own.harm == cost.harm) {
-            Some(own) => own.after = cost.after,
-            None => fix.costs.push(cost),
-        }
-    }
-    fix.calm.add(later.calm);
-    fix.kind = fix.kind.max(later.kind);
-    fix.needs_short_faults |= later.needs_short_faults;
-    fix.caveats = without_repeats(fix.caveats.iter().copied().chain(later.caveats));
-    fix.scenario = later.scenario;
-
-    // That run had only the first part of the change.
-    fix.run = None;
-
-    let experiment = report.experiment.as_mut().expect("it has a fix");
-    let row = experiment.trials.iter_mut().find(|row| **row == fix.tried);
-    fix.tried = later.tried;
-    fix.tried.change = change;
-    if harm.name() != experiment.goal.harm.name() {
-        fix.tried.worst = None;
-        fix.tried.full_size = None;
-    }
-    if let Some(row) = row {
-        row.clone_from(&fix.tried);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds out how often the metric in question falls by chance.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use faultline_explanation::Harm;
@@ -12,6 +13,10 @@ const CHANCE_MAX: f64 = 0.005;
 
 /// A change is compared with at least this many damaged runs.
 pub(crate) const SEEDS_MIN: usize = 5;
+
+/// A test of harm that one seed in `n` has needs about `7 * n` seeds. So the first number shows one
+/// seed in 25 again with a chance of 99 %, and the second is enough for one in 64.
+const SEEDS_FOR_RARE_HARM: RangeInclusive<usize> = 128..=512;
 
 /// The runs of the unchanged scenario, which show how often some harm recurs.
 pub struct Survey {
@@ -33,10 +38,32 @@ impl Survey {
         trial.report.metrics.total(self.harm).amount
     }
 
-    /// Runs further seeds until there are enough for a test, or the harm has proved too rare.
+    /// Runs further seeds until there are enough for a test, or fewer than one in 16 has the harm.
     pub fn extend(&mut self, lab: &mut Lab<'_>) -> Result<(), Spent> {
+        self.run_seeds(lab, |damaged| (16 * damaged).clamp(32, 200))
+    }
+
+    /// Continues down to one seed in 64, if the runs are small enough for that. Each comparison
+    /// then needs hundreds of them, so only their events count against the budget.
+    pub fn extend_for_rare_harm(&mut self, lab: &mut Lab<'_>) -> Result<(), Spent> {
+        let (least, most) = SEEDS_FOR_RARE_HARM.into_inner();
+        let most = most.min(lab.trials_in_free_events());
+        if most < least {
+            return Ok(());
+        }
+
+        lab.count_only_events();
+        self.run_seeds(lab, |damaged| (64 * damaged).clamp(least, most))
+    }
+
+    /// `seeds_max` gives the seeds that are worth running, from the number of damaged runs so far.
+    fn run_seeds(
+        &mut self,
+        lab: &mut Lab<'_>,
+        seeds_max: impl Fn(usize) -> usize,
+    ) -> Result<(), Spent> {
         let plan = lab.plan(Difference::None);
-        while !self.is_enough() && !self.is_too_rare() {
+        while !self.is_enough() && self.seeds() < seeds_max(self.damaged.len()) {
             // A test needs at least the missing damaged runs, and each spared one asks for more.
             let missing = SEEDS_MIN.saturating_sub(self.damaged.len()) + self.spared.len();
             let seeds: Vec<u64> = (0..missing).map(|nth| lab.seed(self.seeds() + nth)).collect();
@@ -51,10 +78,6 @@ impl Survey {
             self.chance = self.estimated_chance();
         }
         Ok(())
-    }
-
-    fn is_too_rare(&self) -> bool {
-        self.seeds() >= (16 * self.damaged.len()).clamp(32, 200)
     }
 
     fn estimated_chance(&self) -> f64 {

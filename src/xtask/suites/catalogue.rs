@@ -197,7 +197,7 @@ const ANSWERS: &[Suite] = &[
         steps: &[
             "$FAULTLINE run scenarios --out target/verdicts",
             "FAULTLINE_LONG=$SAMPLE cargo test --profile $PROFILE --quiet --test cli -- \
-             --ignored seeds::a_service",
+             --ignored seeds::",
         ],
     },
     Suite {

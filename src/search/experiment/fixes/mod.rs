@@ -49,9 +49,11 @@ const DEAD_ENDS_MAX: usize = 4;
 const FULL_SIZE_RUNS: u64 = 3;
 
 /// The changes that a search may try.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Changes {
+#[derive(Clone, Copy)]
+pub(crate) enum Changes<'a> {
     None,
+    /// Only this one, which several searches have put together.
+    Given(&'a Parts),
     OfClients,
     /// Those that mean the same under any faults, and that weaken no guarantee.
     ForAnyFault,
@@ -66,7 +68,7 @@ pub(crate) struct FailingRun<'a> {
     pub goal: Goal,
     /// The copy on which the trials run, if the scenario is large.
     pub copy: Option<&'a ChosenCopy>,
-    pub changes: Changes,
+    pub changes: Changes<'a>,
 }
 
 pub(crate) struct Found {
@@ -100,7 +102,10 @@ pub(crate) fn find(
     };
 
     search.lab.reserve(search.lab.budget().part(1, 6));
-    let mut progress = search.try_all_stages(causes);
+    let mut progress = match subject.changes {
+        Changes::Given(parts) => search.try_given(parts),
+        _ => search.try_all_stages(causes),
+    };
     search.lab.reserve(Budget::NONE);
     if search.best.is_none() {
         progress = progress.and(search.choose_closest());
@@ -227,7 +232,8 @@ impl<'s> Search<'s, '_> {
                 self.repair(stage, Reason::Suggested)?;
             }
         }
-        if self.subject.changes == Changes::ForAnyFault || self.first_case() == Case::FullSize {
+        let is_for_any_fault = matches!(self.subject.changes, Changes::ForAnyFault);
+        if is_for_any_fault || self.first_case() == Case::FullSize {
             return Ok(());
         }
 
@@ -240,6 +246,22 @@ impl<'s> Search<'s, '_> {
         // A defect needs a rare order of events, which many changes would dodge.
         if !self.is_settled() && !is_defect(self.subject.lead) {
             self.repair(candidates.unrelated(), Reason::Unrelated)?;
+        }
+        Ok(())
+    }
+
+    /// Measures a change as it is. It does not shrink, because some of its parts are for runs that
+    /// this search does not know.
+    fn try_given(&mut self, parts: &Parts) -> Result<(), Spent> {
+        let is_unrelated = false;
+        let attempt = self.new_attempt(parts.clone(), Reason::Suggested, is_unrelated);
+        let Some(attempt) = attempt else { return Ok(()) };
+        self.attempts.push(attempt);
+
+        self.lab.renew();
+        let index = self.attempts.len() - 1;
+        if self.try_all_seeds(index)? {
+            self.check(index)?;
         }
         Ok(())
     }
@@ -360,7 +382,7 @@ impl<'s> Search<'s, '_> {
     /// The attempts that add each change to what the run of its witness already has.
     fn new_attempts(&self, mut changes: Vec<Change>, reason: Reason) -> Vec<Attempt> {
         // A setting of a client is preferred, because another way to commit needs a new program.
-        if self.subject.changes == Changes::OfClients {
+        if matches!(self.subject.changes, Changes::OfClients) {
             changes.sort_by_key(|change| change.edits.iter().any(|edit| !edit.is_property()));
         }
 
@@ -394,7 +416,7 @@ impl<'s> Search<'s, '_> {
             Changes::None => false,
             Changes::OfClients => is_of_clients(&change),
             Changes::ForAnyFault => !change.alters_faults() && weakened.is_empty(),
-            Changes::All => true,
+            Changes::Given(_) | Changes::All => true,
         };
         let is_needed =
             |it: &Guarantee| it.protects_from(lead.harm) || self.expected.relies_on(*it);
