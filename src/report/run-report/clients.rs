@@ -4,12 +4,13 @@
 //! So each block of text adds the group or the topic to the first mention. This happens when a text
 //! is laid out for people, so files, targets and JSON keep the bare name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_protocol::TopicPartition;
 use faultline_verdict::Affiliation;
 use serde_json::json;
 
+use crate::player::{Texts, in_all_languages};
 use crate::{CheckedRun, Language, Settings};
 
 /// The clients that one block of text has introduced so far.
@@ -51,7 +52,7 @@ impl<'a> Introductions<'a> {
         let Some((client, affiliation)) = self.settings.affiliations.get_key_value(word) else {
             return word.to_owned();
         };
-        if self.introduced.contains(word) || self.is_ambiguous(word) {
+        if self.introduced.contains(word) || is_ambiguous(word, self.settings) {
             return word.to_owned();
         }
 
@@ -59,15 +60,27 @@ impl<'a> Introductions<'a> {
         let text = affiliation_text(affiliation, self.language);
         self.language.say("with-qualifiers", json!({ "title": client, "text": text }))
     }
+}
 
-    /// Whether a topic, a partition or a group has the same name as a client.
-    fn is_ambiguous(&self, name: &str) -> bool {
-        let Settings { topics, affiliations, .. } = self.settings;
-        let group = Affiliation::Group(name.to_owned());
-        topics.contains_key(name)
-            || TopicPartition::parse(name).is_some_and(|it| topics.contains_key(it.topic.as_str()))
-            || affiliations.values().any(|affiliation| *affiliation == group)
+/// What the player adds to the name of each client.
+pub(crate) fn affiliations(settings: &Settings) -> BTreeMap<String, Texts> {
+    let mut all = BTreeMap::new();
+    for (client, affiliation) in &settings.affiliations {
+        if !is_ambiguous(client, settings) {
+            let texts = in_all_languages(|language| affiliation_text(affiliation, language));
+            all.insert(client.clone(), texts);
+        }
     }
+    all
+}
+
+/// Whether a topic, a partition or a group has the same name as a client.
+fn is_ambiguous(name: &str, settings: &Settings) -> bool {
+    let Settings { topics, affiliations, .. } = settings;
+    let group = Affiliation::Group(name.to_owned());
+    topics.contains_key(name)
+        || TopicPartition::parse(name).is_some_and(|it| topics.contains_key(it.topic.as_str()))
+        || affiliations.values().any(|affiliation| *affiliation == group)
 }
 
 /// A text that is a block by itself.

@@ -317,6 +317,7 @@ pub(crate) fn tab_of(shown: &Shown<'_>, at: Option<Time>) -> Option<Tab> {
         .unwrap_or(explanation.decisive);
 
     Some(Tab {
+        affiliations: crate::clients::affiliations(&run.settings),
         label: run.label.clone(),
         name: None,
         scene,

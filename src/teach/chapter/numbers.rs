@@ -143,14 +143,14 @@ impl Fates {
     fn apply(&mut self, at: u64, change: &Change, scene: &Scene, logs: &mut Logs) {
         let known = |value: &i64| u64::try_from(*value).ok();
         match change {
-            Change::Sent(value) => {
+            Change::Sent(value, _) => {
                 self.sent.insert(*value, at);
             }
-            Change::Acked(value) => {
+            Change::Acked(value, _) => {
                 self.promised.insert(*value);
                 self.waits.extend(self.sent.get(value).map(|sent| at - sent));
             }
-            Change::NoAck(value) => {
+            Change::NoAck(value, _) => {
                 self.promised.insert(*value);
             }
             Change::Has(broker, first, _, values) => {
@@ -254,7 +254,7 @@ pub enum Passage {
 pub fn lost_acks(scene: &Scene) -> Vec<(u64, Vec<Passage>)> {
     let mut passages: BTreeMap<u64, Vec<(u64, Passage)>> = BTreeMap::new();
     for (at, change) in &scene.changes {
-        if let Change::Acked(value) = change {
+        if let Change::Acked(value, _) = change {
             passages.entry(*value).or_default().push((*at, Passage::Ack));
         }
     }

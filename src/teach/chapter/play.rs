@@ -335,6 +335,7 @@ impl Chapter {
                 name: None,
                 scene,
                 about: None,
+                affiliations: BTreeMap::new(),
                 faults: Vec::new(),
                 stops: runs.iter().map(stop).collect(),
                 opens: 0,

@@ -7,7 +7,7 @@
 mod files;
 mod section;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_checker::RunOutcome;
@@ -309,7 +309,17 @@ impl Lesson {
         if faults.len() != point.faults.len() {
             faults = report.faults.iter().map(faultline_run_report::fault_texts).collect();
         }
-        let tab = Tab { label, name, scene, about: None, faults, stops, opens: 0, rates: None };
+        let tab = Tab {
+            label,
+            name,
+            scene,
+            about: None,
+            affiliations: BTreeMap::new(),
+            faults,
+            stops,
+            opens: 0,
+            rates: None,
+        };
         Ok((tab, differences))
     }
 

@@ -64,6 +64,7 @@ class Trace:
 
         self.appends = defaultdict(list)
         self.sends = {}
+        self.outcomes = set()
         self.commits = set()
         self.high_watermarks = set()
         for event in events:
@@ -77,6 +78,8 @@ class Trace:
         match what:
             case {"sent": {"value": value}} | {"mirror": {"sent": {"value": value}}}:
                 self.sends.setdefault((machine, value), at)
+            case {"acked": {"value": value}} | {"failed": {"value": value}}:
+                self.outcomes.add((at, machine, value))
             case {"committed": {"offset": offset}}:
                 self.commits.add((at, machine, offset))
             case {"observed": {"log": [partition, {"appended": {"batches": [*_, last]}}]}}:
@@ -198,6 +201,13 @@ def check_senders(position, trace):
 
     for send in sends:
         assert trace.sends.get(send, at + 1) <= at, (send, position)
+
+    text = "" if position["is_written"] else position["text"]
+    outcomes = re.findall(r"([\w-]+)(?: \([^)]*\))? failed to send record (\d+)", text)
+    for value, name in re.findall(r"Record (\d+) was acknowledged to ([\w-]+)", text):
+        outcomes.append((name, value))
+    for name, value in outcomes:
+        assert (at, name, int(value)) in trace.outcomes, position
 
 
 def check_counts(end, run, shows_all):
@@ -354,6 +364,9 @@ def test_a_group_of_two_topics_says_that_only_one_is_shown(page, player, tmp_pat
     expect(page.locator(".group h3")).to_have_text(
         ["Consumer group billing", "Consumer group audit: reads 2 topics, and only orders is shown"]
     )
+    # This producer sends none of the records that are shown.
+    expect(page.locator("[data-machine=producer-2] small")).to_have_text("topic refunds")
+
     texts = " ".join(position["text"] for position in player.root.evaluate(READ_POSITIONS))
     assert "consumer-2 owns no partition of topic orders now" in texts
     assert re.search(r"In topic orders, consumer-\d \(group audit\) now owns orders-0", texts)

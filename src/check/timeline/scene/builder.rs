@@ -129,23 +129,23 @@ impl<'a> SceneBuilder<'a> {
         match &event.what {
             TraceKind::Observed(observation) => self.observe(event.at, broker, observation),
             TraceKind::Sent { partition, value } if self.is_followed(partition, *value) => {
-                self.record(event.at, Change::Sent(*value));
+                self.record(event.at, Change::Sent(*value, event.machine));
             }
             TraceKind::Acked { partition, value, .. } if self.is_followed(partition, *value) => {
-                self.record(event.at, Change::Acked(*value));
+                self.record(event.at, Change::Acked(*value, event.machine));
             }
             TraceKind::Failed { partition, value, error }
                 if self.is_followed(partition, *value) =>
             {
-                self.record(event.at, Change::Failed(*value, *error));
+                self.record(event.at, Change::Failed(*value, event.machine, *error));
             }
             TraceKind::Unknown { partition, value, error }
                 if self.is_followed(partition, *value) =>
             {
                 let change = if *error == OperationError::NotAwaited {
-                    Change::NoAck(*value)
+                    Change::NoAck(*value, event.machine)
                 } else {
-                    Change::Unknown(*value, *error)
+                    Change::Unknown(*value, event.machine, *error)
                 };
                 self.record(event.at, change);
             }
@@ -559,6 +559,7 @@ impl<'a> SceneBuilder<'a> {
             thin_out(&mut self.changes, end / MOMENTS);
         }
         Scene {
+            topic: self.partition.topic.to_string(),
             partition: self.partition.to_string(),
             from: self.from,
             to: self.to,
@@ -605,8 +606,8 @@ mod tests {
         let roles = |at: u64| {
             (at, Change::Roles(BrokerId(1), LeaderEpoch(0), vec![BrokerId(at as i32)], Vec::new()))
         };
-        let mut changes = vec![roles(0), roles(50), (55, Change::Sent(1)), roles(60), roles(500)];
+        let mut changes = vec![roles(0), roles(50), (55, Change::Back(1)), roles(60), roles(500)];
         thin_out(&mut changes, 100);
-        assert_eq!(changes, [(55, Change::Sent(1)), roles(60), roles(500)]);
+        assert_eq!(changes, [(55, Change::Back(1)), roles(60), roles(500)]);
     }
 }

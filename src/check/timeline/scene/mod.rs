@@ -52,6 +52,7 @@ pub struct Focus {
 /// One partition of one run, between two offsets.
 #[derive(Clone, Debug, Serialize)]
 pub struct Scene {
+    pub topic: String,
     pub partition: String,
     /// The first offset that is shown, and the one after the last.
     pub from: Offset,
@@ -116,14 +117,16 @@ pub type Spans = BTreeMap<&'static str, Vec<Span>>;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Change {
-    Sent(u64),
-    Acked(u64),
+    /// This client sent the record. The four outcomes below also name their client, because another
+    /// member of a group may have sent the same record meanwhile.
+    Sent(u64, Name),
+    Acked(u64, Name),
     /// The producer has acks=0, so it expects no response.
-    NoAck(u64),
+    NoAck(u64, Name),
     /// The send failed with this error.
-    Failed(u64, OperationError),
+    Failed(u64, Name, OperationError),
     /// The send ended with this error, and its outcome is unknown.
-    Unknown(u64, OperationError),
+    Unknown(u64, Name, OperationError),
     /// The broker's log has these values from this offset on, written in this epoch. An unknown
     /// value is -1.
     Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),

@@ -163,6 +163,9 @@ pub struct Tab {
     pub scene: Scene,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub about: Option<About>,
+    /// The group or the topic of each client. A lesson has none, because it introduces its clients
+    /// in its own words.
+    pub affiliations: BTreeMap<String, Texts>,
     /// A description of each fault of the schedule.
     pub faults: Vec<Texts>,
     /// The written stops, in the order of time. Except in a lesson, the page adds its own after
@@ -345,7 +348,7 @@ fn runs(tabs: &[Tab], opens: usize, lesson: Option<&Texts>) -> String {
 fn errors(tabs: &[Tab]) -> BTreeMap<String, Texts> {
     let mut errors = BTreeMap::new();
     for (_, change) in tabs.iter().flat_map(|tab| &tab.scene.changes) {
-        if let Change::Failed(_, error) | Change::Unknown(_, error) = change {
+        if let Change::Failed(.., error) | Change::Unknown(.., error) = change {
             errors
                 .entry(error.to_string())
                 .or_insert_with_key(|saved| in_all_languages(|language| language.error(saved)));

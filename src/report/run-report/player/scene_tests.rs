@@ -133,7 +133,7 @@ fn records_that_no_log_ever_had_are_shown() {
     assert!(failed > 1, "{failed}");
     let count =
         |is: fn(&Change) -> bool| scene.changes.iter().filter(|(_, change)| is(change)).count();
-    assert_eq!(count(|change| matches!(change, Change::Sent(_))), 24);
+    assert_eq!(count(|change| matches!(change, Change::Sent(..))), 24);
     assert_eq!(count(|change| matches!(change, Change::Failed(..))), failed);
 }
 

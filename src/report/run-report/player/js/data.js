@@ -20,8 +20,9 @@ import { embedded } from '../../script/dom.js';
  * @typedef {'neither' | 'earlier' | 'later' | 'both'} Beyond The sides on which a removal continues outside the scene.
  *
  * @typedef {{ at: number } & (
- *   | { kind: 'sent' | 'acked' | 'noack' | 'back' | 'unwritten', value: number }
- *   | { kind: 'failed' | 'unknown', value: number, error: string }
+ *   | { kind: 'sent' | 'acked' | 'noack', value: number, client: string }
+ *   | { kind: 'back' | 'unwritten', value: number }
+ *   | { kind: 'failed' | 'unknown', value: number, client: string, error: string }
  *   | { kind: 'has', broker: number, offset: number, epoch: number, values: number[] }
  *   | { kind: 'gone', broker: number, from: number, to: number, removal: Removal, beyond: Beyond }
  *   | { kind: 'lost', value: number, removal: Removal }
@@ -95,6 +96,7 @@ import { embedded } from '../../script/dom.js';
  * @property {GroupView[]} [groups]
  * @property {Decision[]} [decisions]
  * @property {{ nodes: MapNode[], wires: Wire[], flights: Flight[], lag_max: number }} map
+ * @property {string} topic
  * @property {string} partition
  * @property {number} from The first offset that is shown.
  * @property {number} to The offset after the last one that is shown.
@@ -115,6 +117,7 @@ import { embedded } from '../../script/dom.js';
  * @property {Texts} [name]
  * @property {Scene} scene
  * @property {{ title: Texts, value: number, offsets: number[][] }} [about]
+ * @property {Record<string, Texts | undefined>} affiliations The group or the topic of each client.
  * @property {Texts[]} faults
  * @property {Stop[]} stops
  * @property {number} opens
@@ -139,11 +142,11 @@ export const data = { ...embedded('#player-words'), ...embedded('#player-data') 
  * @type {Record<Change['kind'], string[]>}
  */
 const FIELDS = {
-  sent: ['value'],
-  acked: ['value'],
-  noack: ['value'],
-  failed: ['value', 'error'],
-  unknown: ['value', 'error'],
+  sent: ['value', 'client'],
+  acked: ['value', 'client'],
+  noack: ['value', 'client'],
+  failed: ['value', 'client', 'error'],
+  unknown: ['value', 'client', 'error'],
   has: ['broker', 'offset', 'epoch', 'values'],
   gone: ['broker', 'from', 'to', 'removal', 'beyond'],
   lost: ['value', 'removal'],

@@ -1,6 +1,6 @@
 // Draws the views of ../../../../check/timeline/scene/groups.rs: who owns each partition, and how far its group has got there.
 import { make } from '../../script/dom.js';
-import { topicOf, valueAt } from './map.js';
+import { valueAt } from './map.js';
 import { colourOf } from './terms.js';
 import { $, view } from './view.js';
 import { t } from './words.js';
@@ -30,7 +30,7 @@ function chip(group, member) {
 function drawGroup(group) {
   const { name, is_shared, partitions, hidden, other_topics } = group;
   const title = make('h3', '', t(is_shared ? 'gShare' : 'gGroup', name));
-  if (other_topics) title.append(t('gTopic', topicOf(view.run), other_topics + 1));
+  if (other_topics) title.append(t('gTopic', view.run.topic, other_topics + 1));
   if (hidden) title.append(` ${t('gPart', partitions.length, partitions.length + hidden)}`);
   const largest = Math.max(1, ...partitions.flatMap(({ end, committed }) => [...end, ...committed].map(([, offset]) => offset)));
   const element = make('section', 'group');

@@ -4,9 +4,8 @@ import { data } from './data.js';
 import { colourOf, isTaught } from './terms.js';
 import { $, svg, view } from './view.js';
 import { arrowheadOf, curve, middleOf, pathOf } from './wires.js';
-import { recordName, t } from './words.js';
+import { localized, recordName, t } from './words.js';
 /** @import { MapNode, Track } from './data.js' */
-/** @import { Run } from './run.js' */
 /** @import { State } from './state.js' */
 
 const map = $('.map');
@@ -150,24 +149,8 @@ function noteOf(node, state) {
   if (role) return t(role === 'behind' && !isTaught('isr') ? 'follower' : role);
   if (node.kind === 'broker') return node.note ? t('partition', node.note) : '';
   if (node.kind === 'producer' && isShop()) return isTaught('producer') ? t('producer').toLowerCase() : '';
-  return assignmentOf(node) ?? node.note ?? (data.lesson ? '' : (affiliations(view.run).get(node.name) ?? ''));
-}
-
-/** @param {Run} run */
-export const topicOf = ({ partition }) => partition.replace(/-\d+$/, '');
-
-/** The group or the topic of each client that has to do with the run's records. @param {Run} run */
-export function affiliations(run) {
-  const { map, groups = [] } = run;
-  const topic = t('topic', topicOf(run));
-  /** @type {Map<string, string>} */
-  const all = new Map();
-  for (const { kind, name, note, slots } of map.nodes) {
-    if (kind === 'consumer' && note) all.set(name, t('group', note));
-    else if ((kind === 'producer' || kind === 'consumer') && slots.length) all.set(name, topic);
-  }
-  for (const { name, members } of groups) for (const [member] of members) all.set(member, t('group', name));
-  return all;
+  const affiliation = view.run.affiliations[node.name];
+  return assignmentOf(node) ?? node.note ?? (affiliation ? localized(affiliation) : '');
 }
 
 /** In a lesson about one group, a member has its partitions in place of the group's name. @param {MapNode} node */

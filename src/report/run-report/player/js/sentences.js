@@ -1,7 +1,6 @@
 // Sentences about changes. They describe the life of a record, and the frames that have no written text.
 import { data } from './data.js';
 import { isDeletion } from './data.js';
-import { affiliations, topicOf } from './map.js';
 import { position, range } from './run.js';
 import { apply, stateAt } from './state.js';
 import { localized, recordName, t } from './words.js';
@@ -22,16 +21,16 @@ export function caption(run, frame) {
 
 /**
  * Begins a block of texts. The result adds to a text the group or the topic of each client that the block has not named
- * yet. A lesson introduces its clients in its own words.
+ * yet.
  * @param {Run} run
  */
 export function introducer(run) {
-  const unnamed = new Map(data.lesson ? [] : affiliations(run));
+  const unnamed = new Map(Object.entries(run.affiliations));
   /** @param {string} word */
   const introduce = word => {
     const affiliation = unnamed.get(word);
     unnamed.delete(word);
-    return affiliation ? t('introduced', word, affiliation) : word;
+    return affiliation ? t('introduced', word, localized(affiliation)) : word;
   };
   return (/** @type {string} */ text) => text.replace(/[\w-]+/g, introduce).replaceAll('） ', '）');
 }
@@ -66,7 +65,7 @@ export function sentence(run, change, state) {
     case 'sent':
     case 'acked':
     case 'noack':
-      return t(change.kind, recordName(change.value), senderOf(run, change));
+      return t(change.kind, recordName(change.value), change.client);
     case 'mirrored':
     case 'missing':
     case 'redirected':
@@ -75,7 +74,7 @@ export function sentence(run, change, state) {
     case 'failed':
     case 'unknown': {
       const error = localized(data.errors?.[change.error] ?? { en: change.error });
-      return t(change.kind, recordName(change.value), senderOf(run, change), error);
+      return t(change.kind, recordName(change.value), change.client, error);
     }
     case 'lost':
       if (run.mirrored.has(change.value)) return t('onlyMirrored', recordName(change.value));
@@ -113,7 +112,7 @@ export function sentence(run, change, state) {
     case 'owns': {
       const { machine, partitions } = change;
       const group = run.groups?.find(({ members }) => members.some(([name]) => name === machine));
-      if (group?.other_topics) return t(partitions.length ? 'ownsOfTopic' : 'ownsNothingOfTopic', machine, partitions.join(', '), topicOf(run));
+      if (group?.other_topics) return t(partitions.length ? 'ownsOfTopic' : 'ownsNothingOfTopic', machine, partitions.join(', '), run.topic);
       return t(partitions.length ? 'owns' : 'ownsNothing', machine, partitions.join(', '));
     }
     case 'failedover':
@@ -149,14 +148,6 @@ export function sentence(run, change, state) {
     case 'stable':
       return t('stable', change.offset);
   }
-}
-
-/** The name of the producer that has sent a record last. @param {Run} run @param {{ value: number, at: number }} change */
-function senderOf({ map }, { value, at }) {
-  const producers = map.nodes.filter(node => node.kind === 'producer');
-  const sends = producers.flatMap(({ name, slots }) => slots.map(([[since, [sent]]]) => ({ name, since, sent })));
-  const own = sends.filter(({ since, sent }) => sent === value && since <= at);
-  return own.sort((a, b) => b.since - a.since)[0].name;
 }
 
 /** Names records. Only consecutive ones are joined to a range. @param {number[]} values */

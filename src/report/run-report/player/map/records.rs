@@ -36,10 +36,10 @@ pub(super) fn fates(scene: &Scene) -> BTreeMap<i64, Fate> {
 impl<'a> Builder<'a> {
     pub(super) fn move_records(&mut self, change: &Change) {
         match *change {
-            Change::Sent(value) => self.send(value),
-            Change::Acked(value) => self.acknowledge(value, self.acknowledgement(value as i64)),
-            Change::NoAck(value) => self.decide(value, |fate| fate.is_promised = true),
-            Change::Failed(value, _) => {
+            Change::Sent(value, _) => self.send(value),
+            Change::Acked(value, _) => self.acknowledge(value, self.acknowledgement(value as i64)),
+            Change::NoAck(value, _) => self.decide(value, |fate| fate.is_promised = true),
+            Change::Failed(value, ..) => {
                 self.decide(value, |fate| fate.outcome = Some(Look::Failed))
             }
             Change::Lost(_, Removal::Expired | Removal::Compacted | Removal::TopicDeleted) => {}
