@@ -28,6 +28,26 @@ def test_keys_lead_from_step_to_step(page, player):
     expect(player.when, "a single change is no step").not_to_contain_text("step")
 
 
+def test_a_caption_appears_only_with_its_picture(page, player):
+    decisive = player.text.text_content()
+    decided_at = player.root.evaluate("player => player.moment.at")
+    page.keyboard.press("ArrowLeft")
+    before = player.text.text_content()
+
+    page.emulate_media(reduced_motion="no-preference")
+    page.wait_for_function("!matchMedia('(prefers-reduced-motion: reduce)').matches")
+    # The click and the look at the caption are one task, so the animation cannot end between them.
+    at, text = player.root.evaluate("""player => {
+        player.querySelector('.next').click();
+        return [player.moment.at, player.querySelector('.say .text').textContent];
+    }""")
+    assert at < decided_at
+    assert text == before != decisive
+
+    expect(player.text).to_have_text(decisive)
+    assert player.root.evaluate("player => player.moment.at") == decided_at
+
+
 def test_the_slider_moves_through_every_change(player):
     player.slider.fill("0")
     expect(player.when).to_have_text(re.compile(r"^0\.000 s"))

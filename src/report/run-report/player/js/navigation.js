@@ -18,6 +18,7 @@ let animation = null;
 function stopAnimation() {
   if (animation) cancelAnimationFrame(animation.request);
   animation = null;
+  $('.say').ariaBusy = 'false';
   drawFlights([], 0);
   drawPlayButton(false);
 }
@@ -25,6 +26,7 @@ function stopAnimation() {
 export function pause() {
   if (!animation) return;
   stopAnimation();
+  drawText(controls);
   writeAddress();
 }
 
@@ -125,15 +127,12 @@ export function stepBack() {
 
 /** Shows the frames in between, faster if there are many. @param {number} to */
 function animateTo(to) {
-  const from = view.frame;
   if (reducedMotion.matches) {
     go(to);
     return;
   }
-  // The reader can already read the text of the destination.
-  view.frame = to;
-  drawText(controls);
-  view.frame = from;
+  // A caption tells what has happened, so the old one stays until the picture has arrived.
+  $('.say').ariaBusy = 'true';
   travel(to, { restMs: 0, msMax: STEP_MS, draw: () => drawState(true), arrive: () => go(to) });
 }
 
