@@ -15,7 +15,7 @@ use faultline_teach::course::{self, Course};
 use faultline_teach::homework;
 use faultline_teach::lesson::Lesson;
 
-use super::{Exit, folders, inform, open_page, pool, print, stdout_look};
+use super::{Exit, asked_language, folders, inform, open_page, pool, print, stdout_look};
 
 /// Learn how Kafka keeps or loses records, in animated lessons.
 ///
@@ -103,7 +103,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         write_course(&course_folder, &course)?;
     } else {
         let page = page_of(&name, &text, number.map(|number| (number, last)))?;
-        OutputFolder::current().write(&path, opening_in(stdout_look().language, &page))?;
+        OutputFolder::current().write(&path, opening_in(asked_language(), &page))?;
     }
 
     inform(&format!("lesson: {}", printable_path(&path)));
@@ -165,7 +165,7 @@ fn write_course(directory: &Path, course: &Course) -> anyhow::Result<()> {
     folder.check(files.iter().map(|(name, _)| name))?;
 
     for (name, text) in &files {
-        folder.write(name, opening_in(stdout_look().language, text))?;
+        folder.write(name, opening_in(asked_language(), text))?;
     }
     Ok(())
 }

@@ -101,6 +101,12 @@ struct Cli {
 
 static LANGUAGE: OnceLock<Language> = OnceLock::new();
 
+/// The language that the user has asked for. An English locale asks for none, because it is the
+/// default of many machines whose users prefer another language.
+fn asked_language() -> Option<Language> {
+    LANGUAGE.get().copied()
+}
+
 /// The locale of messages, from the variables that POSIX names, in its order.
 fn locale() -> Option<String> {
     ["LC_ALL", "LC_MESSAGES", "LANG"]
@@ -343,7 +349,10 @@ pub fn main(execute: fn(Command) -> anyhow::Result<Exit>) -> ExitCode {
     let cli = help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
     let Cli { command, lang, allow_commands } =
         cli.unwrap_or_else(|error| help::with_suggestion(error).exit());
-    LANGUAGE.get_or_init(|| Language::of_locale(&lang.or_else(locale).unwrap_or_default()));
+    let language = Language::of_locale(&lang.clone().or_else(locale).unwrap_or_default());
+    if lang.is_some() || language != Language::default() {
+        LANGUAGE.get_or_init(|| language);
+    }
     if allow_commands {
         admission::allow_commands();
     }
@@ -478,7 +487,7 @@ fn open_page(path: &Path) {
 /// Uses colours only on a terminal, and only if `NO_COLOR` is not set (<https://no-color.org>).
 fn look(is_terminal: bool) -> Look {
     let color = is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    Look { color, width: width(is_terminal), language: LANGUAGE.get().copied().unwrap_or_default() }
+    Look { color, width: width(is_terminal), language: asked_language().unwrap_or_default() }
 }
 
 /// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are

@@ -12,7 +12,7 @@ use faultline_scenario::{Shipped, Source};
 use faultline_teach::homework::{self, Homework};
 use faultline_teach::playground::{self, Edit, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 
-use super::{Choice, Exit, HumanOrJson, inform, open_page, print, stdout_look};
+use super::{Choice, Exit, HumanOrJson, asked_language, inform, open_page, print};
 
 /// Break a cluster in your browser, and watch its records.
 ///
@@ -134,7 +134,7 @@ impl Site {
         match request.route() {
             ("GET", "/") => {
                 match playground::page(&self.name, &self.source, self.first.clone(), None) {
-                    Ok(page) => ("200 OK", HTML, opening_in(stdout_look().language, &page)),
+                    Ok(page) => ("200 OK", HTML, opening_in(asked_language(), &page)),
                     Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
                 }
             }

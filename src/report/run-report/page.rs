@@ -61,9 +61,12 @@ pub(crate) fn data_tag(id: &str) -> String {
     format!("<script type=\"application/json\" id=\"{id}\">")
 }
 
-/// Lets a page in both languages open in this one, unless its address names another.
-pub fn opening_in(language: Language, page: &str) -> String {
-    page.replacen("<html lang=\"en\">", &format!("<html lang=\"{}\">", language.code()), 1)
+/// Lets a page in both languages open in this one, unless its address names another. With `None`,
+/// it opens in the language that its reader has chosen last.
+pub fn opening_in(language: Option<Language>, page: &str) -> String {
+    let Some(language) = language else { return page.to_owned() };
+    let tag = format!("<html lang=\"{}\" data-asked>", language.code());
+    page.replacen("<html lang=\"en\">", &tag, 1)
 }
 
 /// Describes `count` seeds from `first` on.

@@ -130,6 +130,31 @@ def test_the_commands_open_their_pages_in_their_language(page, play, tmp_path):
     expect_language(page, "zh")
 
 
+@pytest.mark.parametrize("asked, other", [("en", "zh"), ("zh", "en")])
+def test_the_option_beats_the_last_choice_but_no_later_one(
+    page, player, lesson, tmp_path, asked, other
+):
+    faultline("learn", "9", "--lang", asked, "--out", "lesson.html", cwd=tmp_path)
+    visit(page, f"{lesson}?lang={other}")
+
+    visit(page, (tmp_path / "lesson.html").as_uri())
+    expect_language(page, asked)
+
+    player.language_button.click()
+    page.reload()
+    expect_language(page, other)
+
+
+@pytest.mark.parametrize("options, code", [([], "zh"), (["--lang", "en"], "en")])
+def test_a_playground_forgets_the_last_choice_only_for_the_option(page, play, options, code):
+    playground = play(*options)
+    playground.open()
+    playground.language_button.click()
+
+    playground.open()
+    expect_language(page, code)
+
+
 def test_undo_in_the_playground_keeps_the_language(page, playground):
     playground.open(seconds=2)
     playground.act("Cut the power")

@@ -10,8 +10,8 @@ const KEY = 'faultline-language';
 const page = document.documentElement;
 /** A page in one language keeps that, and only passes the reader's choice on. */
 const isBilingual = document.currentScript?.hasAttribute('data-bilingual');
-/** English is every page's default, so only another language says something about the reader. */
-const written = page.lang === 'en' ? undefined : page.lang;
+/** English is every page's default, so it says something about the reader only if a command has asked for it. */
+const written = page.lang !== 'en' || page.hasAttribute('data-asked') ? page.lang : undefined;
 /** @type {string | undefined} */
 let chosen;
 
