@@ -202,5 +202,11 @@ mod tests {
             "413 Content Too Large"
         );
         assert_eq!(status(&site, "GET / HTTP/1.1\r\n"), "400 Bad Request");
+        assert_eq!(status(&site, "GET /?lang=zh HTTP/1.1\nHOST:  localhost:80 \n\n"), "200 OK");
+        assert_eq!(status(&site, "GET / HTTP/1.1\r\n\r\n"), "403 Forbidden");
+        for header in ["Content-Length: -1".to_owned(), format!("X: {}", "x".repeat(64 << 10))] {
+            let request = format!("GET / HTTP/1.1\r\nHost: localhost:80\r\n{header}\r\n\r\n");
+            assert_eq!(status(&site, &request), "400 Bad Request");
+        }
     }
 }

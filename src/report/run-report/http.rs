@@ -4,18 +4,21 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::Duration;
 
+use httparse::Status::Complete;
+
 /// The largest request body. A scenario has a few kilobytes.
 const BODY_MAX: usize = 1 << 20;
 const HEAD_MAX: u64 = 64 << 10;
+/// A browser sends about twenty.
+const HEADERS_MAX: usize = 100;
 
 pub const TEXT: &str = "text/plain; charset=utf-8";
 pub const HTML: &str = "text/html; charset=utf-8";
 pub const JSON: &str = "application/json";
 
 pub struct HttpRequest {
-    line: String,
-    /// The header names are in lower case.
-    headers: Vec<(String, String)>,
+    method: String,
+    path: String,
     pub body: Vec<u8>,
 }
 
@@ -61,69 +64,56 @@ pub fn respond(
     port: u16,
     handle: impl Fn(&HttpRequest) -> HttpResponse,
 ) -> io::Result<HttpResponse> {
-    let request = match HttpRequest::read(from)? {
-        Ok(request) => request,
-        Err(status) => return Ok((status, TEXT, status.to_owned())),
+    let refuse = |status: &'static str| Ok((status, TEXT, status.to_owned()));
+
+    let mut reader = BufReader::new(from);
+    let head = read_head(&mut reader)?;
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut parsed = httparse::Request::new(&mut headers);
+    let status = parsed.parse(&head);
+    let (Ok(Complete(_)), Some(method), Some(target)) = (status, parsed.method, parsed.path) else {
+        return refuse("400 Bad Request");
+    };
+    let header = |name: &str| {
+        let header = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+        Some(String::from_utf8_lossy(header.value))
     };
 
+    let mut body = match header("content-length").map_or(Ok(0), |length| length.parse()) {
+        Err(_) => return refuse("400 Bad Request"),
+        Ok(length) if length > BODY_MAX => return refuse("413 Content Too Large"),
+        Ok(length) => vec![0; length],
+    };
+    reader.read_exact(&mut body)?;
+
     let hosts = ["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}"));
-    if !hosts.iter().any(|host| request.header("host") == Some(host)) {
+    if !hosts.iter().any(|host| header("host").as_deref() == Some(host)) {
         return Ok(("403 Forbidden", TEXT, "this page is for this machine only".to_owned()));
     }
-    let (method, _) = request.route();
-    if method == "POST" && request.header("content-type") != Some(JSON) {
+    if method == "POST" && header("content-type").as_deref() != Some(JSON) {
         return Ok(("415 Unsupported Media Type", TEXT, "a request must be JSON".to_owned()));
     }
 
-    Ok(handle(&request))
+    // A query is meant for the page's scripts.
+    let path = target.split_once('?').map_or(target, |(path, _)| path);
+    Ok(handle(&HttpRequest { method: method.to_owned(), path: path.to_owned(), body }))
+}
+
+/// Reads up to the empty line before the body, or as far as the input and its limit allow.
+fn read_head(reader: impl BufRead) -> io::Result<Vec<u8>> {
+    let mut limited = reader.take(HEAD_MAX);
+    let mut head = Vec::new();
+    loop {
+        let length = limited.read_until(b'\n', &mut head)?;
+        if head[head.len() - length..].trim_ascii().is_empty() {
+            return Ok(head);
+        }
+    }
 }
 
 impl HttpRequest {
     /// The method and the path.
     pub fn route(&self) -> (&str, &str) {
-        let mut words = self.line.split(' ');
-        let method = words.next().unwrap_or_default();
-        let target = words.next().unwrap_or_default();
-        // A query is meant for the page's scripts.
-        (method, target.split_once('?').map_or(target, |(path, _)| path))
-    }
-
-    /// Reads one request; the inner error is the status of the response.
-    fn read(from: impl Read) -> io::Result<Result<HttpRequest, &'static str>> {
-        let mut reader = BufReader::new(from);
-        let mut head = Vec::new();
-        let mut limited = reader.by_ref().take(HEAD_MAX);
-        loop {
-            let mut line = String::new();
-            if limited.read_line(&mut line)? == 0 {
-                return Ok(Err("400 Bad Request"));
-            }
-            match line.trim_end() {
-                "" => break,
-                line => head.push(line.to_owned()),
-            }
-        }
-
-        let headers = head.iter().skip(1).filter_map(|line| line.split_once(':'));
-        let headers =
-            headers.map(|(name, value)| (name.to_lowercase(), value.trim().to_owned())).collect();
-        let mut request = HttpRequest {
-            line: head.first().cloned().unwrap_or_default(),
-            headers,
-            body: Vec::new(),
-        };
-
-        let length = request.header("content-length").map_or(Ok(0), str::parse::<usize>);
-        match length {
-            Err(_) => return Ok(Err("400 Bad Request")),
-            Ok(length) if length > BODY_MAX => return Ok(Err("413 Content Too Large")),
-            Ok(length) => request.body.resize(length, 0),
-        }
-        reader.read_exact(&mut request.body)?;
-        Ok(Ok(request))
-    }
-
-    fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
+        (&self.method, &self.path)
     }
 }
