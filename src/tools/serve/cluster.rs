@@ -181,7 +181,7 @@ impl Cluster {
                 relay,
                 limits,
                 readiness,
-                is_quiet: settings.is_temporary,
+                is_quiet: settings.temporary.is_some(),
             };
             cluster.add(NodeName::Broker(id.0), id, &layout, role).await?;
         }

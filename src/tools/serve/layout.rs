@@ -44,7 +44,7 @@ impl Layout {
             cluster_id: CLUSTER_ID.to_owned(),
             ..Layout::default()
         };
-        if !settings.is_temporary && settings.data_dir.is_dir() {
+        if settings.temporary.is_none() && settings.data_dir.is_dir() {
             layout.read(settings)?;
         }
         layout.add_controllers(settings)?;

@@ -67,12 +67,7 @@ pub fn serve(
 ) -> anyhow::Result<Ending> {
     settings.options.validate()?;
     let faults = Faults::load(settings)?;
-    let ending = runtime()?.block_on(run(settings, faults, started, stop));
-    if settings.is_temporary {
-        // The directory may not have been created.
-        let _ = std::fs::remove_dir_all(&settings.data_dir);
-    }
-    ending
+    runtime()?.block_on(run(settings, faults, started, stop))
 }
 
 async fn run(
@@ -116,7 +111,7 @@ async fn run(
     // Commands that arrive from now on fail, instead of waiting for a supervisor.
     drop(control);
     let unfired = faults.unfired(&cluster);
-    if settings.is_temporary {
+    if settings.temporary.is_some() {
         cluster.kill().await;
         return Ok(Ending::Stopped { summary: String::new(), unfired });
     }

@@ -1,14 +1,14 @@
 //! The settings of a server, and the broker configuration that follows from them.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use faultline_config::features::{GROUP_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 use faultline_config::reference::SEGMENT_BYTES_MIN;
 use faultline_config::{BrokerConfig, MetadataVersion};
 use faultline_world::HostPort;
+use tempfile::TempDir;
 
 use super::layout::Layout;
 
@@ -36,7 +36,7 @@ pub struct Options {
 }
 
 /// The options of a server, with its addresses and its directory.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Settings {
     pub options: Options,
     /// The address of the first broker. The others use the next ports, or any free ones if this
@@ -50,9 +50,9 @@ pub struct Settings {
     pub data_dir: PathBuf,
     /// The port of the live page, or 0 for any free one. `None` means that there is no page.
     pub page: Option<u16>,
-    /// A temporary server starts empty, stops without a controlled shutdown, and then deletes
-    /// `data_dir`.
-    pub is_temporary: bool,
+    /// A temporary server starts empty, and stops without a controlled shutdown. Dropping this
+    /// deletes its `data_dir`.
+    pub temporary: Option<TempDir>,
 }
 
 impl Options {
@@ -87,22 +87,18 @@ impl Options {
 }
 
 impl Settings {
-    /// Chooses free ports on 127.0.0.1, and a new name in the system's temporary directory.
-    pub fn temporary(options: Options) -> Settings {
-        static SERVERS: AtomicU32 = AtomicU32::new(0);
-        let process = std::process::id();
-        let number = SERVERS.fetch_add(1, Ordering::Relaxed);
-        let data_dir = std::env::temp_dir().join(format!("faultline-{process}-{number}"));
-        let listen = HostPort::new("127.0.0.1", 0);
-        Settings {
+    /// Chooses free ports on 127.0.0.1, and creates a directory in the system's temporary one.
+    pub fn temporary(options: Options) -> anyhow::Result<Settings> {
+        let directory = TempDir::with_prefix("faultline-").context("no temporary directory")?;
+        Ok(Settings {
             options,
-            listen,
+            listen: HostPort::new("127.0.0.1", 0),
             advertise: None,
             controller_listen: None,
-            data_dir,
+            data_dir: directory.path().to_owned(),
             page: None,
-            is_temporary: true,
-        }
+            temporary: Some(directory),
+        })
     }
 }
 
@@ -167,7 +163,7 @@ mod tests {
     /// `kafka-storage format --release-version 3.9` writes no record for them.
     #[test]
     fn features_that_a_directory_lacks_have_level_0() {
-        let settings = Settings::temporary(Options::default());
+        let settings = Settings::temporary(Options::default()).unwrap();
         let image = MetadataImage::default();
         let levels = |layout: &Layout| {
             let config = broker_config(&settings.options, layout);

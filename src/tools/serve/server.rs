@@ -30,7 +30,7 @@ impl Server {
     /// # Errors
     /// An option is invalid, the file of faults has mistakes, or a node does not start.
     pub fn start(options: Options) -> anyhow::Result<Server> {
-        let settings = Settings::temporary(options);
+        let settings = Settings::temporary(options)?;
         let data_dir = settings.data_dir.clone();
         let (ready, addresses) = mpsc::channel();
         let (stop, mut stopped) = oneshot::channel();

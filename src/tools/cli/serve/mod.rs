@@ -15,7 +15,7 @@ use futures_util::future::{Either, select};
 use tokio::sync::oneshot;
 use tracing::level_filters::LevelFilter;
 
-fn settings(args: ServeArgs) -> Settings {
+fn settings(args: ServeArgs) -> anyhow::Result<Settings> {
     let ServeArgs {
         brokers,
         controllers,
@@ -34,18 +34,18 @@ fn settings(args: ServeArgs) -> Settings {
         Options { brokers, controllers, combined, log_dirs, racks, config, faults, tls, logins };
 
     if temporary {
-        Settings { listen, advertise, controller_listen, page, ..Settings::temporary(options) }
+        Ok(Settings { listen, advertise, controller_listen, page, ..Settings::temporary(options)? })
     } else {
         let page = page.or(Some(0));
-        Settings {
+        Ok(Settings {
             options,
             listen,
             advertise,
             controller_listen,
             data_dir,
             page,
-            is_temporary: false,
-        }
+            temporary: None,
+        })
     }
 }
 
@@ -54,8 +54,8 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
     args.logging.start(LevelFilter::WARN)?;
     process::end_on_panic();
 
-    let settings = settings(args.clone());
-    let ending = if settings.is_temporary {
+    let settings = settings(args.clone())?;
+    let ending = if settings.temporary.is_some() {
         let (ready, is_ready) = mpsc::channel();
         let mut input = serve_input(settings.data_dir.clone(), is_ready);
         let started = |addresses: &str| {
