@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.*;
 /**
  * Runs Kafka's own producers and consumers for `faultline run --on kafka --java-client`. It decides nothing: each line
  * on its socket is one call of one client, and each reply is a line of output that begins with "!". All other output is the
- * clients' log. `java.rs` is the other end, and explains the replies.
+ * clients' log. `java/bridge.rs` is the other end, and explains the replies.
  */
 public class Clients {
     static final ObjectMapper JSON = new ObjectMapper();
