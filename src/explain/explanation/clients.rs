@@ -1,20 +1,23 @@
-//! The modes of a client that has died, that hangs, or that has waited for a record.
+//! The modes of a client that has died of an error, or that hangs.
+//!
+//! Each of the two has one entry point, which finds out what kind of client it is. One function for
+//! each kind follows it. Those return `None` if the trace lacks their evidence.
 
 use faultline_account::{Harmed, Period};
 use faultline_checker::Rule;
 use faultline_checker::violation::ViolationKind;
+use faultline_protocol::ErrorCode;
 use faultline_statement::{Mode, Role};
 use faultline_timeline::errors::ErrorCount;
-use faultline_trace::TraceKind;
-use faultline_world::Time;
+use faultline_trace::{OperationError, TraceKind};
 use faultline_world::name::Name;
 
 use crate::diagnose::{Diagnosis, diagnose};
 use crate::explanation::ExplanationBuilder;
-use crate::waiting::Needs;
 use crate::{Harm, IndexedRun};
 
-/// Gives each different fatal error of a client the mode of its first case.
+/// Gives each different fatal error of a client the mode of its first case. If the checker has
+/// ruled that the client must not have died, that ruling explains them all.
 pub(crate) fn diagnose_deaths<'r, 'a>(
     run: &'r IndexedRun<'a>,
     entry: &Harmed,
@@ -25,13 +28,14 @@ pub(crate) fn diagnose_deaths<'r, 'a>(
             && violation.ruling.severity().is_some()
     });
     if is_defect {
-        return vec![Diagnosis::told(entry, run.broken(Rule::UndueError.into()))];
+        return vec![Diagnosis::explained(entry, run.broken(Rule::UndueError.into()))];
     }
 
     let mut parts = Vec::new();
     for error in run.outcome.timeline.client_errors() {
         if error.is_fatal && error.client == client {
-            let mut part = diagnose_death(run, error).unwrap_or(Diagnosis::untold(entry, None));
+            let mut part =
+                diagnose_death(run, error).unwrap_or(Diagnosis::unexplained(entry, None));
             part.amount = error.count;
             parts.push(part);
         }
@@ -39,27 +43,64 @@ pub(crate) fn diagnose_deaths<'r, 'a>(
     parts
 }
 
+/// Chooses by the client's own event at its death. Only a consumer has one.
 fn diagnose_death<'r, 'a>(run: &'r IndexedRun<'a>, fatal: ErrorCount) -> Option<Diagnosis<'r, 'a>> {
-    if let Some(event) = run.trace.get(fatal.first)
-        && event.machine == fatal.client
-        && matches!(event.what, TraceKind::ReadFailed { partition: None, .. })
-    {
-        let mut explanation = ExplanationBuilder::new(run, Harm::FatalError, Name::of(""));
-        let mode = explanation.decide_death_of_member(fatal);
-        return Some(Diagnosis::drafted(explanation, mode, Vec::new()));
+    let own_event = run.trace.get(fatal.first).filter(|event| event.machine == fatal.client);
+    match own_event.map(|event| &event.what) {
+        Some(TraceKind::ReadFailed { partition: None, .. }) => Some(death_of_member(run, fatal)),
+        Some(TraceKind::ReadFailed {
+            partition: Some(partition), lacks_position: true, ..
+        }) => Some(death_without_position(run, fatal, *partition)),
+        _ => death_of_producer(run, fatal),
     }
+}
 
-    if let Some(event) = run.trace.get(fatal.first)
-        && event.machine == fatal.client
-        && let TraceKind::ReadFailed { partition: Some(partition), lacks_position: true, .. } =
-            event.what
-    {
-        let mut explanation = ExplanationBuilder::new(run, Harm::FatalError, partition);
-        let mode = explanation.decide(fatal.first, Mode::NoResetPolicy);
-        return Some(Diagnosis::drafted(explanation, mode, Vec::new()));
-    }
+/// A member has died of an error of its group, which concerns no partition.
+fn death_of_member<'r, 'a>(run: &'r IndexedRun<'a>, fatal: ErrorCount) -> Diagnosis<'r, 'a> {
+    let mut explanation = ExplanationBuilder::new(run, Harm::FatalError, Name::of(""));
+    explanation.follow(fatal.first);
 
-    // The death of a producer has no event, but its open sends end with the same error.
+    let error = OperationError::parse(&fatal.error);
+    let mode = if let Some(fault) = run.rejection(fatal.client, 0..fatal.first, Some(error)) {
+        explanation.decide(fault, Mode::RequestRejected)
+    } else if error.code().is_some_and(refuses_member) {
+        Some(Mode::MemberRejected)
+    } else {
+        None
+    };
+    Diagnosis::from_draft(explanation, mode, Vec::new())
+}
+
+/// Whether a coordinator refuses a member with this error.
+fn refuses_member(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::InconsistentGroupProtocol
+            | ErrorCode::InvalidSessionTimeout
+            | ErrorCode::UnsupportedAssignor
+            | ErrorCode::GroupMaxSizeReached
+            | ErrorCode::FencedInstanceId
+            | ErrorCode::UnreleasedInstanceId
+    )
+}
+
+/// A consumer has no valid position, and `auto.offset.reset=none` forbids a reset.
+fn death_without_position<'r, 'a>(
+    run: &'r IndexedRun<'a>,
+    fatal: ErrorCount,
+    partition: Name,
+) -> Diagnosis<'r, 'a> {
+    let mut explanation = ExplanationBuilder::new(run, Harm::FatalError, partition);
+    let mode = explanation.decide(fatal.first, Mode::NoResetPolicy);
+    Diagnosis::from_draft(explanation, mode, Vec::new())
+}
+
+/// The death of a producer has no event, but its open sends end with the same error. So it has the
+/// mode of the first such send.
+fn death_of_producer<'r, 'a>(
+    run: &'r IndexedRun<'a>,
+    fatal: ErrorCount,
+) -> Option<Diagnosis<'r, 'a>> {
     let mut errors = run.outcome.timeline.client_errors();
     let of_send =
         errors.find(|it| it.client == fatal.client && it.error == fatal.error && !it.is_fatal)?;
@@ -72,15 +113,26 @@ fn diagnose_death<'r, 'a>(run: &'r IndexedRun<'a>, fatal: ErrorCount) -> Option<
     let mut explanation =
         ExplanationBuilder::new(run, Harm::FatalError, partition).about(Some(value), None);
     let mode = explanation.decide_failure(of_send.first);
-    Some(Diagnosis::drafted(explanation, mode, Vec::new()))
+    Some(Diagnosis::from_draft(explanation, mode, Vec::new()))
 }
 
-/// A hang has the mode of most moments of its wait.
+/// Diagnoses a client that hangs. One with a send that never ends counts as a producer, even if it
+/// also consumes.
 pub(crate) fn diagnose_hang<'r, 'a>(run: &'r IndexedRun<'a>, entry: &Harmed) -> Diagnosis<'r, 'a> {
+    let diagnosis = hang_of_producer(run, entry).or_else(|| {
+        let consumer = entry.scope.machine()?;
+        match run.group_of(consumer) {
+            Some(group) => hang_of_member(run, entry, group),
+            None => hang_without_group(run, entry, consumer),
+        }
+    });
+    diagnosis.unwrap_or(Diagnosis::unexplained(entry, None))
+}
+
+/// A producer has the mode of most moments of its wait.
+fn hang_of_producer<'r, 'a>(run: &'r IndexedRun<'a>, entry: &Harmed) -> Option<Diagnosis<'r, 'a>> {
     let mut hangs = run.outcome.timeline.hangs().into_iter();
-    let Some(wait) = hangs.find(|it| Some(it.producer) == entry.scope.machine()) else {
-        return diagnose_hung_reader(run, entry).unwrap_or(Diagnosis::untold(entry, None));
-    };
+    let wait = hangs.find(|it| Some(it.producer) == entry.scope.machine())?;
     let period = Period { from: wait.from.at, until: wait.until.at };
 
     let mut explanation = ExplanationBuilder::new(run, Harm::Hung, wait.partition);
@@ -89,78 +141,33 @@ pub(crate) fn diagnose_hang<'r, 'a>(run: &'r IndexedRun<'a>, entry: &Harmed) -> 
         explanation.decide_producer_wait(wait.producer, period, now)
     });
 
-    let mut part = Diagnosis::drafted(explanation, mode, Vec::new());
+    let mut part = Diagnosis::from_draft(explanation, mode, Vec::new());
     part.amount = entry.amount();
-    part
+    Some(part)
 }
 
-/// A member has the mode of the records that wait for it. A consumer without a group has that of
-/// its failed check.
-fn diagnose_hung_reader<'r, 'a>(
+/// A member has the mode of the records that wait for it.
+fn hang_of_member<'r, 'a>(
     run: &'r IndexedRun<'a>,
     entry: &Harmed,
+    group: Name,
 ) -> Option<Diagnosis<'r, 'a>> {
-    let reader = entry.scope.machine()?;
-    let Some(group) = run.group_of(reader) else {
-        let violation = run.outcome.violations.iter().find(|violation| {
-            matches!(violation.kind, ViolationKind::ConsumerBehind { consumer, .. }
-                if consumer == reader)
-        })?;
-        return Some(Diagnosis::told(entry, Some(run.tell_violation(violation))));
-    };
-
     let backlog = run.account.counted(Harm::Unprocessed).into_iter().find(|backlog| {
         backlog.scope.group() == Some(group) && backlog.scope.place == entry.scope.place
     })?;
     let explanation = diagnose(run, backlog).into_iter().next()?.tell();
-    Some(Diagnosis::told(entry, explanation))
+    Some(Diagnosis::explained(entry, explanation))
 }
 
-impl ExplanationBuilder<'_, '_> {
-    fn decide_death_of_member(&mut self, fatal: ErrorCount) -> Option<Mode> {
-        use faultline_protocol::ErrorCode::*;
-
-        let error = faultline_trace::OperationError::parse(&fatal.error);
-        self.follow(fatal.first);
-        if let Some(hit) = self.run.rejection(fatal.client, 0..fatal.first, Some(error)) {
-            return self.decide(hit, Mode::RequestRejected);
-        }
-
-        match error.code()? {
-            InconsistentGroupProtocol
-            | InvalidSessionTimeout
-            | UnsupportedAssignor
-            | GroupMaxSizeReached
-            | FencedInstanceId
-            | UnreleasedInstanceId => Some(Mode::MemberRejected),
-            _ => None,
-        }
-    }
-
-    /// Decides why a consumer did not get an acknowledged record, at one moment of a `period`.
-    pub fn decide_reader_wait(&mut self, reader: Name, period: Period, now: Time) -> Option<Mode> {
-        let run = self.run;
-        if let Some(group) = run.group_of(reader) {
-            return self.decide_group_wait(group, period, now);
-        }
-        if run.is_held_up(reader, now) {
-            self.note_hold(reader, now);
-            return Some(Mode::ClientPaused);
-        }
-
-        let wait = run.wait(reader, Some(self.partition), now);
-        if let Some(wait) = wait
-            && let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now)
-        {
-            self.note_wait(wait.during(period));
-            return Some(mode);
-        }
-        if run.workload(reader)?.reads_committed()
-            && let Some(mode) = self.decide_open_transaction(now)
-        {
-            return Some(mode);
-        }
-        self.decide_unavailable(self.partition, now, Needs::Isr)
-            .or_else(|| self.decide_rejection(wait?, now))
-    }
+/// A consumer without a group has the mode of the check that found it behind the log.
+fn hang_without_group<'r, 'a>(
+    run: &'r IndexedRun<'a>,
+    entry: &Harmed,
+    client: Name,
+) -> Option<Diagnosis<'r, 'a>> {
+    let violation = run.outcome.violations.iter().find(|violation| {
+        matches!(violation.kind, ViolationKind::ConsumerBehind { consumer, .. }
+            if consumer == client)
+    })?;
+    Some(Diagnosis::explained(entry, Some(run.tell_violation(violation))))
 }

@@ -34,9 +34,9 @@ pub fn diagnose<'r, 'a>(run: &'r IndexedRun<'a>, entry: &Harmed) -> Vec<Diagnosi
     } else if entry.scope.cluster == Side::Target {
         run.diagnose_on_target(entry)
     } else if let Some(Client::Program(_)) = entry.scope.client {
-        vec![Diagnosis::untold(entry, run.mode_of_program(entry))]
+        vec![Diagnosis::unexplained(entry, run.mode_of_program(entry))]
     } else if run.account.servers == Servers::Kafka && needs_coordinator(entry.kind) {
-        vec![Diagnosis::untold(entry, None)]
+        vec![Diagnosis::unexplained(entry, None)]
     } else {
         diagnose_extent(run, entry)
     };
@@ -123,7 +123,7 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
     }
 
     /// Gives a whole entry one mode, without an explanation.
-    pub(crate) fn untold(entry: &Harmed, mode: Option<Mode>) -> Self {
+    pub(crate) fn unexplained(entry: &Harmed, mode: Option<Mode>) -> Self {
         Diagnosis {
             mode,
             amount: entry.amount(),
@@ -137,14 +137,14 @@ impl<'r, 'a> Diagnosis<'r, 'a> {
     }
 
     /// Gives a whole entry the mode of an explanation.
-    pub(crate) fn told(entry: &Harmed, explanation: Option<Explanation>) -> Self {
-        let Some(explanation) = explanation else { return Diagnosis::untold(entry, None) };
+    pub(crate) fn explained(entry: &Harmed, explanation: Option<Explanation>) -> Self {
+        let Some(explanation) = explanation else { return Diagnosis::unexplained(entry, None) };
         let mode = explanation.mode;
-        Diagnosis { evidence: Evidence::Told(explanation), ..Diagnosis::untold(entry, mode) }
+        Diagnosis { evidence: Evidence::Told(explanation), ..Diagnosis::unexplained(entry, mode) }
     }
 
     /// The diagnosis of the records at these offsets.
-    pub(crate) fn drafted(
+    pub(crate) fn from_draft(
         explanation: ExplanationBuilder<'r, 'a>,
         mode: Option<Mode>,
         offsets: Vec<Option<i64>>,
@@ -215,7 +215,7 @@ fn diagnose_check<'r, 'a>(
     entry: &Harmed,
     rule: CheckName,
 ) -> Vec<Diagnosis<'r, 'a>> {
-    let whole = Diagnosis::told(entry, run.broken(rule));
+    let whole = Diagnosis::explained(entry, run.broken(rule));
     // On Apache Kafka, check results have rulings of their own, which do not lead back to their
     // cases.
     if run.account.servers == Servers::Kafka {
@@ -229,7 +229,7 @@ fn diagnose_check<'r, 'a>(
         CheckName::Violation(rule) => {
             let mut violations = run.outcome.violations.iter();
             let first = violations.find(|it| it.rule == rule && it.ruling.is_like(ruling));
-            vec![Diagnosis::told(entry, first.map(|it| run.tell_violation(it)))]
+            vec![Diagnosis::explained(entry, first.map(|it| run.tell_violation(it)))]
         }
     };
 
@@ -266,7 +266,7 @@ fn diagnose_anomaly<'r, 'a>(
 
         let mut explanation = ExplanationBuilder::new(run, Harm::from(anomaly), partition);
         let mode = explanation.decide_anomaly(anomaly, case);
-        Diagnosis::drafted(explanation, mode, vec![evidence.offset()])
+        Diagnosis::from_draft(explanation, mode, vec![evidence.offset()])
     }))
 }
 
@@ -283,12 +283,12 @@ fn diagnose_extent<'r, 'a>(run: &'r IndexedRun<'a>, entry: &Harmed) -> Vec<Diagn
 
             let mut offsets = vec![first.offset];
             offsets.resize(records as usize, None);
-            vec![Diagnosis::drafted(explanation, mode, offsets)]
+            vec![Diagnosis::from_draft(explanation, mode, offsets)]
         }
         Extent::Waits(ref waits) => diagnose_waits(run, entry, waits),
         Extent::Cases(_) if entry.kind == Harm::FatalError => diagnose_deaths(run, entry),
         Extent::Cases(_) if entry.kind == Harm::Hung => vec![diagnose_hang(run, entry)],
-        Extent::Cases(_) => vec![Diagnosis::untold(entry, None)],
+        Extent::Cases(_) => vec![Diagnosis::unexplained(entry, None)],
     }
 }
 
@@ -313,7 +313,10 @@ pub(crate) fn diagnose_record<'r, 'a>(
     let mode = explanation.decide_harmed_record(entry, record);
 
     let offset = record.offset.or(explanation.draft.offset);
-    Diagnosis { order: Some(record.order), ..Diagnosis::drafted(explanation, mode, vec![offset]) }
+    Diagnosis {
+        order: Some(record.order),
+        ..Diagnosis::from_draft(explanation, mode, vec![offset])
+    }
 }
 
 /// An explanation names the harm to its record more exactly than a metric does.
@@ -362,7 +365,7 @@ fn diagnose_waits<'r, 'a>(
             let of_client = slices.entry(explanation.waiting_client).or_default();
             of_client.push(Diagnosis {
                 amount: ms(interval.until) - ms(interval.from),
-                ..Diagnosis::drafted(explanation, mode, Vec::new())
+                ..Diagnosis::from_draft(explanation, mode, Vec::new())
             });
         }
     }

@@ -72,11 +72,11 @@ impl<'a> IndexedRun<'a> {
             explanation.note_steps(crossings.failover);
 
             let offsets = cases.iter().map(|(offset, _)| *offset).collect();
-            parts.push(Diagnosis::drafted(explanation, mode, offsets));
+            parts.push(Diagnosis::from_draft(explanation, mode, offsets));
         }
 
         if untraced > 0 {
-            let mut part = Diagnosis::untold(entry, None);
+            let mut part = Diagnosis::unexplained(entry, None);
             part.amount = untraced;
             parts.push(part);
         }

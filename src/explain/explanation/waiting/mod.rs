@@ -305,6 +305,33 @@ impl ExplanationBuilder<'_, '_> {
             .or_else(|| self.decide_obstacle(producer, period, now))
     }
 
+    /// Decides why a consumer did not get an acknowledged record, at one moment of a `period`.
+    pub fn decide_reader_wait(&mut self, reader: Name, period: Period, now: Time) -> Option<Mode> {
+        let run = self.run;
+        if let Some(group) = run.group_of(reader) {
+            return self.decide_group_wait(group, period, now);
+        }
+        if run.is_held_up(reader, now) {
+            self.note_hold(reader, now);
+            return Some(Mode::ClientPaused);
+        }
+
+        let wait = run.wait(reader, Some(self.partition), now);
+        if let Some(wait) = wait
+            && let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now)
+        {
+            self.note_wait(wait.during(period));
+            return Some(mode);
+        }
+        if run.workload(reader)?.reads_committed()
+            && let Some(mode) = self.decide_open_transaction(now)
+        {
+            return Some(mode);
+        }
+        self.decide_unavailable(self.partition, now, Needs::Isr)
+            .or_else(|| self.decide_rejection(wait?, now))
+    }
+
     /// Decides the wait of a producer by what it has done, and by what it says that it waits for.
     fn decide_recorded_wait(&mut self, producer: Name, period: Period, now: Time) -> Option<Mode> {
         let run = self.run;
