@@ -12,7 +12,7 @@ use faultline_scenario::{Shipped, Source};
 use faultline_teach::homework::{self, Homework};
 use faultline_teach::playground::{self, Edit, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 
-use super::{Choice, Exit, HumanOrJson, inform, open_page, print, stdout_look};
+use super::{Choice, Exit, HumanOrJson, asked_language, inform, open_page, print};
 
 /// Break a cluster in your browser, and watch its records.
 ///
@@ -134,7 +134,7 @@ impl Site {
         match request.route() {
             ("GET", "/") => {
                 match playground::page(&self.name, &self.source, self.first.clone(), None) {
-                    Ok(page) => ("200 OK", HTML, opening_in(stdout_look().language, &page)),
+                    Ok(page) => ("200 OK", HTML, opening_in(asked_language(), &page)),
                     Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
                 }
             }
@@ -202,5 +202,11 @@ mod tests {
             "413 Content Too Large"
         );
         assert_eq!(status(&site, "GET / HTTP/1.1\r\n"), "400 Bad Request");
+        assert_eq!(status(&site, "GET /?lang=zh HTTP/1.1\nHOST:  localhost:80 \n\n"), "200 OK");
+        assert_eq!(status(&site, "GET / HTTP/1.1\r\n\r\n"), "403 Forbidden");
+        for header in ["Content-Length: -1".to_owned(), format!("X: {}", "x".repeat(64 << 10))] {
+            let request = format!("GET / HTTP/1.1\r\nHost: localhost:80\r\n{header}\r\n\r\n");
+            assert_eq!(status(&site, &request), "400 Bad Request");
+        }
     }
 }
