@@ -3,11 +3,31 @@
 import asyncio
 import inspect
 import sys
+import time
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka import AIOKafkaClient, AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from aiokafka.errors import KafkaError
 from common import GROUP, TOPIC, begin, brokers, commits, keywords, record, report, role, say, work
+
+
+def brake(update):
+    """Without a leader, the client asks for metadata again as soon as it has the response. That is slow to simulate."""
+    in_a_row, ended_at = 0, 0.0
+
+    async def braked(*arguments):
+        nonlocal in_a_row, ended_at
+        in_a_row = in_a_row + 1 if time.monotonic() - ended_at < 0.01 else 0
+        if in_a_row > 3:
+            await asyncio.sleep(0.1)
+        result = await update(*arguments)
+        ended_at = time.monotonic()
+        return result
+
+    return braked
+
+
+AIOKafkaClient._metadata_update = brake(AIOKafkaClient._metadata_update)
 
 
 async def produce():

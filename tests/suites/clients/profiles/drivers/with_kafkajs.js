@@ -1,8 +1,16 @@
 // The driver of kafkajs. ../README.md describes its command line.
+import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Kafka, logLevel } from "kafkajs";
+
+// Each connection looks at its empty queue every millisecond. That has no effect, and is slow to simulate.
+const queue = createRequire(import.meta.url)("kafkajs/src/network/requestQueue").prototype;
+const scheduleCheck = queue.scheduleCheckPendingRequests;
+queue.scheduleCheckPendingRequests = function () {
+  if (this.pending.length > 0 || this.throttledUntil > Date.now()) scheduleCheck.call(this);
+};
 
 const topic = "orders";
 const [role, brokers, ...pairs] = process.argv.slice(2);
@@ -105,7 +113,10 @@ async function consume() {
       }
       await sleep(work);
       console.log(`processed ${message.value}`);
-      if (commits) await consumer.commitOffsets([{ topic, partition, offset: `${Number(message.offset) + 1}` }]);
+      if (commits) {
+        const offsets = [{ topic, partition, offset: `${Number(message.offset) + 1}` }];
+        await consumer.commitOffsets(offsets).catch((error) => console.error(error.message));
+      }
     },
   });
 }

@@ -4,8 +4,9 @@ from collections import Counter, defaultdict
 from itertools import pairwise
 from typing import NamedTuple
 
-from . import scenario
-from .result import HARMS_OF_GROUPS, NoResult, Result
+from . import outage, scenario
+from .outage import Event, Step
+from .result import NoResult, Result
 from .situation import Situation
 
 
@@ -47,13 +48,19 @@ def first_times(lines: list[Line], verb: str) -> dict[int, float]:
 
 
 def of_group(situation: Situation, run: dict, lines: list[Line]) -> Result:
-    """Faultline counts the harm itself, from the lines `processed` and the commits that the brokers got."""
+    """Only the commits tell a skipped record from an unprocessed one, so that count is from the report."""
     processed_at = first_times(lines, "processed")
     metrics = run["topics"]["orders"]["metrics"]
     if metrics["processed"] != len(processed_at):
         raise NoResult("the real client: the report and the lines differ in what was processed")
 
-    harms = {kind: metrics[kind] for kind in HARMS_OF_GROUPS if metrics[kind]}
+    times = Counter(line.value for line in lines if line.verb == "processed")
+    counts = Counter(
+        skipped=metrics["skipped"],
+        reprocessed=sum(count > 1 for count in times.values()),
+        unprocessed=metrics["distinct"] - len(processed_at) - metrics["skipped"],
+    )
+    harms = dict(+counts)
     if "unprocessed" in harms:
         return Result(harms, None)
     return Result(harms, round(1000 * max(at - wished_at_s(situation, value) for value, at in processed_at.items())))
@@ -83,8 +90,12 @@ def of_producer(situation: Situation, run: dict, lines: list[Line]) -> Result:
 
     # A send without a result still waits when the run ends.
     ended_at = dict.fromkeys(sent, lines[-1].at_s) | first_times(lines, "failed") | acked_at
-    outages = [outage_s(situation, values, acked_at, ended_at) for values in by_partition(sent, copies)]
-    return Result(harms, round(1000 * max(outages)))
+    events = []
+    for value, partition in partitions(sent, copies).items():
+        wished_at = wished_at_s(situation, value)
+        events.append(Event(wished_at, Step.WISH, partition, wished_at))
+        events.append(Event(ended_at[value], Step.ACK if value in acked_at else Step.FAILURE, partition, wished_at))
+    return Result(harms, round(1000 * outage.longest_s(events)))
 
 
 def reordered(copies: dict[int, list[Copy]]) -> int:
@@ -96,28 +107,12 @@ def reordered(copies: dict[int, list[Copy]]) -> int:
     return sum(later < earlier for own in offsets.values() for earlier, later in pairwise(own))
 
 
-def by_partition(sent: range, copies: dict[int, list[Copy]]) -> list[list[int]]:
-    """A record that is not in the log belongs where the last one with its key went."""
-    partition_of_key = {value % scenario.KEYS: copies[value][0].partition for value in sorted(copies, reverse=True)}
-    values = defaultdict(list)
+def partitions(sent: range, copies: dict[int, list[Copy]]) -> dict[int, int]:
+    """The partition of each record. One that is not in the log belongs where the last one with its key went."""
+    of_key = {value % scenario.KEYS: copies[value][0].partition for value in sorted(copies, reverse=True)}
+    of_value = {}
     for value in sent:
         if value in copies:
-            partition_of_key[value % scenario.KEYS] = copies[value][0].partition
-        values[partition_of_key[value % scenario.KEYS]].append(value)
-    return list(values.values())
-
-
-def outage_s(situation: Situation, values: list[int], acked_at: dict[int, float], ended_at: dict[int, float]) -> float:
-    """The longest time in which the application wanted to write these records, and none was acknowledged."""
-    events = [(wished_at_s(situation, value), "wish") for value in values]
-    events += [(ended_at[value], "ack" if value in acked_at else "failure") for value in values]
-
-    longest, since, waiting = 0.0, None, 0
-    for at, event in sorted(events, key=lambda it: (it[0], it[1] != "wish")):
-        waiting += 1 if event == "wish" else -1
-        if since is None:
-            since = at
-        longest = max(longest, at - since)
-        if event == "ack":
-            since = at if waiting else None
-    return longest
+            of_key[value % scenario.KEYS] = copies[value][0].partition
+        of_value[value] = of_key[value % scenario.KEYS]
+    return of_value
