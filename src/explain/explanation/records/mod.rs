@@ -3,7 +3,7 @@
 
 mod fate;
 
-use faultline_checker::{Ruling, Stored};
+use faultline_checker::{Cause, Ruling, Stored};
 use faultline_protocol::observe::{LogEvent, LogStartReason, Observation};
 use faultline_statement::{Fact, Loss, Mode, Role};
 use faultline_timeline::Moment;
