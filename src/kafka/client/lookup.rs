@@ -84,13 +84,15 @@ pub(super) fn choose_node<T>(
 pub(super) struct Lookup {
     rule: Lookups,
     asked: Option<PeerId>,
+    /// The connection to that broker has begun, so its end is a failure.
+    has_connected: bool,
     /// The next choice avoids this broker.
     failed: Option<PeerId>,
 }
 
 impl Lookup {
     pub fn new(rule: Lookups) -> Lookup {
-        Lookup { rule, asked: None, failed: None }
+        Lookup { rule, asked: None, has_connected: false, failed: None }
     }
 
     /// Returns `None` if [`choose_node`] decides. `draw` is a random number.
@@ -106,7 +108,7 @@ impl Lookup {
         }
 
         let is_down = |peer| matches!(rpc.link_state(peer), LinkState::Down { .. });
-        if self.asked.is_some_and(is_down) {
+        if self.has_connected && self.asked.is_some_and(is_down) {
             self.end(false);
         }
         if self.asked.is_none() {
@@ -115,15 +117,19 @@ impl Lookup {
         }
 
         let peer = self.asked?;
-        Some(match rpc.link_state(peer) {
+        let choice = match rpc.link_state(peer) {
             LinkState::Ready => NodeChoice::Ready(peer),
             LinkState::Connecting => NodeChoice::Connecting,
+            LinkState::Down { retry_at } if retry_at > now => NodeChoice::Blocked { until: retry_at },
             LinkState::Down { .. } => NodeChoice::Connect(peer),
-        })
+        };
+        self.has_connected = !matches!(choice, NodeChoice::Blocked { .. });
+        Some(choice)
     }
 
     pub fn end(&mut self, has_response: bool) {
         let asked = self.asked.take();
+        self.has_connected = false;
         self.failed = if has_response { None } else { asked };
     }
 
@@ -131,8 +137,10 @@ impl Lookup {
     fn best<T>(&self, now: Time, nodes: &[PeerId], rpc: &RpcClient<T>) -> Vec<PeerId> {
         let backs_off =
             |peer| matches!(rpc.link_state(peer), LinkState::Down { retry_at } if retry_at > now);
+        // These two rules do not remember that a connection has just failed.
+        let avoids_backoff = !matches!(self.rule, Lookups::Idlest | Lookups::Any);
         let mut best = nodes.to_vec();
-        best.retain(|peer| Some(*peer) != self.failed && !backs_off(*peer));
+        best.retain(|peer| Some(*peer) != self.failed && !(avoids_backoff && backs_off(*peer)));
 
         let rank = |peer: &PeerId| match (self.rule, rpc.link_state(*peer), rpc.in_flight(*peer)) {
             // `KafkaClient.least_loaded_node` in kafka-python

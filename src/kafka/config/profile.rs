@@ -148,8 +148,8 @@ behaviours! {
             request has timed out";
         OverlapsCommits = "overlaps-commits", "commits in the background while another commit is \
             under way";
-        RefreshesWithCoordinator = "refreshes-with-coordinator", "asks for metadata when it loses \
-            its coordinator";
+        RefreshesEagerly = "refreshes-eagerly", "asks for metadata when it loses its coordinator, and \
+            for as long as it connects to a leader";
         FitsTransaction = "fits-transaction", "with transactions, takes its request and delivery \
             timeouts from transaction.timeout.ms, and rejects longer ones";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";

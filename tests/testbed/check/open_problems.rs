@@ -30,7 +30,6 @@ const OPEN: &[(&str, Problem)] = &[
     ("open-answers/leader-failure-order", Problem::NoHarm),
     ("open-answers/new-records-never-arrive", Problem::NoHarm),
     ("open-answers/not-ready-after-scale-down", Problem::NoMechanism),
-    ("open-answers/two-handlers-one-group", Problem::NoHarm),
 ];
 
 impl Problem {

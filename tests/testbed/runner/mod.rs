@@ -8,6 +8,7 @@ mod large_runs;
 mod members;
 mod mirror;
 mod own_limits;
+mod real_clients;
 mod restarts;
 mod rolls;
 mod starts;

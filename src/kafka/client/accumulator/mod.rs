@@ -567,6 +567,22 @@ impl RecordAccumulator {
         next
     }
 
+    /// Removes the first batches without a sequence that have been due for longer than `timeout`.
+    pub fn take_waiting_longer(&mut self, now: Time, timeout: Duration) -> Vec<ProducerBatch> {
+        let is_late = |batch: &mut ProducerBatch| {
+            batch.producer.is_none() && batch.last_attempt + batch.backoff + timeout < now
+        };
+
+        let mut late = Vec::new();
+        for queue in self.topics.values_mut().flat_map(|topic| topic.partitions.iter_mut()) {
+            while let Some(batch) = queue.batches.pop_front_if(is_late) {
+                late.push(batch);
+            }
+        }
+        self.queued -= late.len();
+        late
+    }
+
     /// Removes the batches that were never sent (`abortUndrainedBatches`).
     pub fn take_unsent(&mut self) -> Vec<ProducerBatch> {
         let mut unsent = Vec::new();

@@ -686,6 +686,10 @@ impl Consumer {
                 self.wake_by(retry_at);
                 None
             }
+            LinkState::Connecting if self.config.client.is(Trait::RefreshesEagerly) => {
+                self.metadata.request_update();
+                Some((id, peer))
+            }
             LinkState::Down { .. } | LinkState::Connecting | LinkState::Ready => Some((id, peer)),
         }
     }

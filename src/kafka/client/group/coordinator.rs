@@ -73,7 +73,7 @@ impl CoordinatorRequestManager {
         let nodes = if known.is_empty() { &self.bootstrap } else { &known };
         if let Some(lost) = self.lost.take() {
             self.next_node = self.first_to_ask(nodes, lost, network);
-            if self.library.is(Trait::RefreshesWithCoordinator) {
+            if self.library.is(Trait::RefreshesEagerly) {
                 step.metadata.request_update();
             }
         }

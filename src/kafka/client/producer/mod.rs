@@ -594,6 +594,7 @@ impl Producer {
         self.is_flushing &= self.pending > 0;
         self.accumulator.wake_retries(now);
         self.expire(now);
+        self.expire_lock_waits(now);
         self.keep_sequences(now, net);
         self.coordinate(now, net);
 

@@ -1,6 +1,8 @@
 //! Decides what becomes of a batch after a response or a timeout: it is acknowledged, retried,
 //! split or failed (`Sender.completeBatch`). Each of its records gets exactly one report.
 
+use std::time::Duration;
+
 use faultline_config::{Acks, RetryCounts};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::observe::Limit;
@@ -14,6 +16,10 @@ use super::{InFlightBatch, Producer, Sent};
 use crate::accumulator::ProducerBatch;
 use crate::delivery::{Attempt, DeliveryReport, Outcome, RecordId, may_have_appended};
 use crate::error::{ClientError, is_invalid_metadata};
+
+/// How long kafkajs waits for the lock that allows one idempotent request for each broker
+/// (`eosManager.acquireBrokerLock`).
+const BROKER_LOCK_TIMEOUT: Duration = Duration::from_millis(0xffff);
 
 /// The error of an attempt that was not acknowledged.
 #[derive(Clone, Copy)]
@@ -274,6 +280,16 @@ impl Producer {
             let partition = self.accumulator.topic_partition(batch.topic, batch.partition);
             self.note_limit(Limit::DeliveryTimeout.after(timeout).in_partition(partition));
             self.abandon(batch, ClientError::Timeout);
+        }
+    }
+
+    /// Fails the sends of an idempotent kafkajs producer that have waited too long for their turn.
+    pub(super) fn expire_lock_waits(&mut self, now: Time) {
+        if !self.config.reuses_sequences() {
+            return;
+        }
+        for batch in self.accumulator.take_waiting_longer(now, BROKER_LOCK_TIMEOUT) {
+            self.fail_batch(batch, ClientError::Timeout);
         }
     }
 

@@ -122,6 +122,12 @@ impl Producer {
             }
         }
 
+        // `rd_kafka_toppar_needs_query`
+        let is_connecting = self.rpc.link_state(peer) == LinkState::Connecting;
+        if is_connecting && self.config.client.is(Trait::RefreshesEagerly) {
+            self.metadata.request_update();
+        }
+
         match self.rpc.link_state(peer) {
             LinkState::Ready => {}
             LinkState::Connecting | LinkState::Down { .. } if self.connects_in_attempt() => {}
