@@ -284,8 +284,8 @@ fn setting(kind: Kind) -> Value {
 
     match kind {
         Kind::Int { min, max: i64::MAX } => bounded(min, None),
-        Kind::Int { min, max } => bounded(min, Some(max)),
-        Kind::Millis { min } | Kind::Seconds { min } => bounded(min, None),
+        Kind::Int { min, max } | Kind::Millis { min, max } => bounded(min, Some(max)),
+        Kind::Seconds { min } => bounded(min, None),
         Kind::Bool => json!({"enum": [true, false, "true", "false"]}),
         Kind::Ratio => {
             json!({"anyOf": [{"type": "number", "minimum": 0, "maximum": 1}, {"type": "string"}]})

@@ -108,6 +108,11 @@ impl ShareKey {
     pub fn named(name: &str) -> Option<&'static ShareKey> {
         SHARE_KEYS.iter().find(|key| key.name == name)
     }
+
+    /// Whether the brokers store it for the group, so that no client sets it.
+    pub fn is_of_group(&self) -> bool {
+        self.words.is_none()
+    }
 }
 
 impl Sharing {

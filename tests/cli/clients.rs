@@ -40,7 +40,8 @@ fn a_library_has_its_default_and_takes_its_own_names_and_javas() {
     for config in [
         "acks = \"all\"",
         "\"Producer.RequiredAcks\" = \"WaitForAll\"",
-        "\"Producer.Idempotent\" = true",
+        "\"enable.idempotence\" = true",
+        "\"Producer.Idempotent\" = true, acks = \"all\", \"Net.MaxOpenRequests\" = 1",
     ] {
         assert_eq!(
             acks(&producer("", &format!("client = \"sarama\"\nconfig = {{ {config} }}")).unwrap()),

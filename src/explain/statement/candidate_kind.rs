@@ -73,6 +73,7 @@ candidate_kinds! {
     ResetToEarliest: "auto.offset.reset=earliest",
     LongerOffsetsRetention: "longer offsets.retention.minutes",
     ShorterMetadataMaxAgeOfConsumers: "shorter metadata.max.age.ms of consumers",
+    WatchPartitions: "WatchPartitionChanges in kafka-go",
     LogAppendTime: "message.timestamp.type=LogAppendTime",
     ReadCommitted: "isolation.level=read_committed",
     LongerRetention: "longer retention.ms",

@@ -117,6 +117,8 @@ pub struct Step {
     pub change: Text,
     /// The old value in the same spelling, if it is known.
     pub before: Option<String>,
+    /// The command that makes the change, or the line for a file or for an application's source.
+    pub line: Option<String>,
     /// The expectations that fail without it, or else the metric of the harm.
     pub limits: Vec<String>,
 }
@@ -126,9 +128,22 @@ pub struct Step {
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Owner {
     Operator,
+    /// These two change machines, such as their number.
     Controllers,
     Brokers,
+    /// The levels of the cluster's features.
+    Features,
+    /// The servers read these three at their next start.
+    ServerFiles,
+    ControllerFiles,
+    BrokerFiles,
+    /// The value that the cluster stores for all brokers.
+    ClusterDefault,
     Topic {
+        name: String,
+    },
+    /// The settings that the cluster stores for a group.
+    GroupOnBrokers {
         name: String,
     },
     Producers {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::catalogue::is_key_of_brokers;
 use super::{
     Acks, BrokerConfig, ConfigError, ConsumerConfig, GroupCoordinatorConfig, GroupProtocol,
-    ProducerConfig, Trait,
+    ProducerConfig, ShareGroupConfig, Trait,
 };
 
 impl BrokerConfig {
@@ -28,7 +28,12 @@ impl BrokerConfig {
         if wait > self.replica_lag_time_max {
             return Err(conflict("replica.lag.time.max.ms", self.replica_lag_time_max));
         }
-        self.groups.validate()
+        if self.log.retention_ms == 0 {
+            let message = "the brokers' `log.retention.ms` must be -1, or at least 1".to_owned();
+            return Err(ConfigError::Conflict { keys: vec!["log.retention.ms"], message });
+        }
+        self.groups.validate()?;
+        self.groups.share.validate()
     }
 
     /// The settings of a group for which `own` are set (`GroupConfig`).
@@ -96,10 +101,73 @@ impl GroupCoordinatorConfig {
     }
 }
 
+impl ShareGroupConfig {
+    /// Checks the rules between the brokers' keys for share groups (the constructors of
+    /// `ShareGroupConfig` and `GroupCoordinatorConfig`).
+    fn validate(&self) -> Result<(), ConfigError> {
+        const SESSION: &str = "group.share.session.timeout.ms";
+        const HEARTBEAT: &str = "group.share.heartbeat.interval.ms";
+        let bounds = &self.bounds;
+        let session_ms = self.session_timeout.as_millis() as i64;
+        let heartbeat_ms = self.heartbeat_interval.as_millis() as i64;
+
+        // Each row has a key between its two bounds.
+        let rows = [
+            [
+                ("group.share.min.session.timeout.ms", bounds.min_session_ms.into()),
+                (SESSION, session_ms),
+                ("group.share.max.session.timeout.ms", bounds.max_session_ms.into()),
+            ],
+            [
+                ("group.share.min.heartbeat.interval.ms", bounds.min_heartbeat_ms.into()),
+                (HEARTBEAT, heartbeat_ms),
+                ("group.share.max.heartbeat.interval.ms", bounds.max_heartbeat_ms.into()),
+            ],
+            [
+                ("group.share.min.record.lock.duration.ms", bounds.min_lock_ms.into()),
+                ("group.share.record.lock.duration.ms", self.lock_duration.as_millis() as i64),
+                ("group.share.max.record.lock.duration.ms", bounds.max_lock_ms.into()),
+            ],
+            [
+                ("group.share.min.delivery.count.limit", bounds.min_deliveries.into()),
+                ("group.share.delivery.count.limit", self.delivery_count_limit.into()),
+                ("group.share.max.delivery.count.limit", bounds.max_deliveries.into()),
+            ],
+            [
+                ("group.share.min.partition.max.record.locks", bounds.min_locks.into()),
+                ("group.share.partition.max.record.locks", self.max_record_locks),
+                ("group.share.max.partition.max.record.locks", bounds.max_locks.into()),
+            ],
+        ];
+
+        let conflict = |(key, value), relation, (bound, limit)| {
+            let message = format!("`{key}` ({value}) must be {relation} `{bound}` ({limit})");
+            Err(ConfigError::Conflict { keys: vec![key, bound], message })
+        };
+        for [least, own, most] in rows {
+            if own.1 < least.1 {
+                return conflict(own, "at least", least);
+            }
+            if own.1 > most.1 {
+                return conflict(own, "at most", most);
+            }
+        }
+        if heartbeat_ms >= session_ms {
+            return conflict((HEARTBEAT, heartbeat_ms), "less than", (SESSION, session_ms));
+        }
+        if self.max_sessions < self.max_size {
+            let sessions = ("group.share.max.share.sessions", self.max_sessions as i64);
+            return conflict(sessions, "at least", ("group.share.max.size", self.max_size as i64));
+        }
+        Ok(())
+    }
+}
+
 impl ConsumerConfig {
     /// Rejects keys that the chosen group protocol does not have
     /// (`ConsumerConfig.checkUnsupportedConfigs`), and a session that ends before the next
-    /// heartbeat (`Heartbeat`). `is_set` says whether the user set a key.
+    /// heartbeat (`Heartbeat`). Other libraries have further rules. `is_set` says whether the user
+    /// set a key.
     pub fn validate(&self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         let (protocol, unsupported): (&str, &[&'static str]) = match self.group_protocol {
             GroupProtocol::Classic => ("classic", &["group.remote.assignor"]),
@@ -121,7 +189,8 @@ impl ConsumerConfig {
                     ),
                 })
             }
-            None => Ok(()),
+            None if self.client.is_java() => Ok(()),
+            None => self.settings().check(is_set),
             Some(key) => Err(ConfigError::Conflict {
                 keys: vec![key, "group.protocol"],
                 message: format!("`{key}` cannot be set when `group.protocol` is {protocol}"),
@@ -185,7 +254,10 @@ impl ProducerConfig {
             self.follow_transaction_timeout(self.transaction_timeout, &is_set);
             self.check_transaction_timeout()?;
         }
-        self.settle_delivery_timeout(&is_set)
+        if self.client.is_java() {
+            return self.settle_delivery_timeout(&is_set);
+        }
+        self.settings().check(is_set)
     }
 
     /// Gives the timeouts that the user did not set the defaults that the library derives from the
@@ -288,7 +360,7 @@ impl ProducerConfig {
         is_set: impl Fn(&str) -> bool,
     ) -> Result<(), ConfigError> {
         let needed = self.linger + self.request_timeout;
-        if self.delivery_timeout >= needed || !self.client.is(Trait::ChecksSettings) {
+        if self.delivery_timeout >= needed {
             return Ok(());
         }
         if !is_set("delivery.timeout.ms") {
@@ -385,6 +457,22 @@ mod tests {
         };
         config.settle(|_| true).unwrap();
         assert!(config.enable_idempotence);
+    }
+
+    #[test]
+    fn brokers_refuse_what_kafka_does_not_start_with() {
+        let is_valid = |settings: &[(&str, &str)]| {
+            let mut config = BrokerConfig::default();
+            settings.iter().all(|(key, value)| config.set(key, value).is_ok())
+                && config.validate().is_ok()
+        };
+        let lock = ("group.share.record.lock.duration.ms", "5000");
+        assert!(!is_valid(&[lock]));
+        assert!(is_valid(&[lock, ("group.share.min.record.lock.duration.ms", "5000")]));
+        assert!(!is_valid(&[("group.share.max.delivery.count.limit", "26")]));
+        assert!(is_valid(&[("group.share.max.delivery.count.limit", "25")]));
+        assert!(!is_valid(&[("log.retention.ms", "0")]));
+        assert!(is_valid(&[("log.retention.ms", "1")]));
     }
 
     #[test]

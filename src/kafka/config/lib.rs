@@ -28,11 +28,13 @@ mod deadlines;
 mod defaults;
 pub mod features;
 mod known;
+mod library_rules;
 pub mod mirror;
 mod profile;
 pub mod reference;
 mod release;
 mod share;
+mod source_line;
 mod topic;
 
 pub use catalogue::{
@@ -41,6 +43,7 @@ pub use catalogue::{
 };
 pub use deadlines::JOIN_TIMEOUT_LAPSE;
 pub use features::MetadataVersion;
+pub use library_rules::ClientSettings;
 pub use profile::{
     Buffers, ClientProfile, Commits, Connects, Deadlines, Handshakes, Heartbeats, Lookups,
     OutOfRange, RetryCounts, Stores, Trait, WithoutCoordinator, to_java,
@@ -149,8 +152,6 @@ with_defaults! {
         pub auto_leader_rebalance_enable: bool = true,
         /// `leader.imbalance.check.interval.seconds` (300)
         pub leader_imbalance_check_interval: Duration = ms(300_000),
-        /// `leader.imbalance.per.broker.percentage` (10)
-        pub leader_imbalance_per_broker_percentage: u32 = 10,
         /// `unclean.leader.election.interval.ms` (300000)
         pub unclean_leader_election_interval: Duration = ms(300_000),
         /// `auto.create.topics.enable` (true)

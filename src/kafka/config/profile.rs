@@ -131,8 +131,6 @@ behaviours! {
              others block in send";
         BlocksForRequest = "blocks-for-request", "blocks in send for request.timeout.ms if it has \
             no metadata";
-        ChecksSettings = "checks-settings", "rejects a delivery.timeout.ms below \
-            request.timeout.ms";
         MissesClose = "misses-close", "with acks=0, writes one batch into a connection that the \
             broker has closed";
         ExpiresEachRecord = "expires-each-record", "times each record out by its own age, not by \
@@ -462,7 +460,8 @@ pub(super) fn java_key(name: &str) -> Option<&'static str> {
 
 /// Returns Java's value for what some library writes as `name=value`, if that is another text.
 pub(super) fn java_value(name: &str, value: &str) -> Option<String> {
-    let all = PROFILES.iter().flat_map(|profile| &profile.names);
+    let others = PROFILES.iter().filter(|profile| !profile.is_java());
+    let all = others.flat_map(|profile| &profile.names);
     all.filter(|own| own.names.split(' ').any(|own| own == name))
         .find_map(|own| own.java_value(value))
 }
@@ -552,6 +551,9 @@ mod tests {
                 profile.consumer().entries()
             };
             for key in modelled(scope).into_iter().filter(|key| profile.has(key.name)) {
+                if scope == Scope::Consumer && profile.is_only_for_producers(key.name) {
+                    continue;
+                }
                 let named = profile
                     .own(key.name)
                     .into_iter()

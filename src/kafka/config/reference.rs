@@ -355,15 +355,14 @@ mod tests {
 
     #[test]
     fn every_modelled_key_is_in_the_table() {
-        // These are feature levels, which Kafka's storage tool sets, a constant, a key that Kafka
-        // 4.4 has removed, and keys that exist only at run time.
-        const OTHERS: [&str; 9] = [
+        // These are feature levels, which Kafka's storage tool sets, a constant, and keys that
+        // exist only at run time.
+        const OTHERS: [&str; 8] = [
             "producer.id.block.size",
             "metadata.version",
             "kraft.version",
             "eligible.leader.replicas.version",
             "transaction.version",
-            "leader.imbalance.per.broker.percentage",
             "leader.replication.throttled.rate",
             "follower.replication.throttled.rate",
             "replica.alter.log.dirs.io.max.bytes.per.second",

@@ -3,7 +3,10 @@
 
 use std::time::Duration;
 
-use faultline_config::{ClientProfile, ConsumerConfig, ProducerConfig, Scope, Trait};
+use faultline_config::{
+    ClientProfile, ClientSettings, ConfigError, ConsumerConfig, ProducerConfig, Scope,
+    canonical_name,
+};
 use faultline_protocol::defect::Release;
 
 use super::{AxisValue, CHECKED, release, report_conflict};
@@ -67,16 +70,23 @@ fn producer(
     for (key, value) in &settings {
         config.set(key, value).expect(CHECKED);
     }
-    settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+    if library.is_java() {
+        settle_reconnect_backoff(
+            is_set,
+            config.reconnect_backoff,
+            &mut config.reconnect_backoff_max,
+        );
+    }
 
     let was_idempotent = config.enable_idempotence;
     let earlier_timeout = config.delivery_timeout;
-    if let Err(error) = config.settle(is_set) {
+    let names = check_own_names(&settings, scope, || config.settings());
+    if let Err(error) = names.and_then(|()| config.settle(is_set)) {
         report_conflict(&error, scope, &written.config, point, &written.span, diagnostics);
     }
     let has_yielded_idempotence = was_idempotent && !config.enable_idempotence;
     let has_raised_delivery_timeout =
-        config.client.is(Trait::ChecksSettings) && config.delivery_timeout > earlier_timeout;
+        config.client.is_java() && config.delivery_timeout > earlier_timeout;
 
     let topic = written.topics[0].value.clone();
     let role = Role::Producer { topic, load, config };
@@ -108,7 +118,13 @@ fn consumer(
             _ => config.set(key, value).expect(CHECKED),
         }
     }
-    settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+    if library.is_java() {
+        settle_reconnect_backoff(
+            is_set,
+            config.reconnect_backoff,
+            &mut config.reconnect_backoff_max,
+        );
+    }
 
     if let Some(membership) = &mut membership {
         config.group_id = Some(membership.group.clone());
@@ -122,7 +138,8 @@ fn consumer(
             output.config = producer_of_output(written, draft, point, diagnostics);
         }
     }
-    if let Err(error) = config.validate(is_set) {
+    let names = check_own_names(&settings, scope, || config.settings());
+    if let Err(error) = names.and_then(|()| config.validate(is_set)) {
         report_conflict(&error, scope, &written.config, point, &written.span, diagnostics);
     }
 
@@ -138,6 +155,24 @@ fn consumer(
             Role::ShareMember { topic, config, membership, sharing }
         }
     }
+}
+
+/// Checks the `written` options that have the library's own names against `all` its settings.
+fn check_own_names(
+    written: &[(&str, &str)],
+    scope: Scope,
+    all: impl FnOnce() -> ClientSettings,
+) -> Result<(), ConfigError> {
+    let keys = || written.iter().map(|(key, _)| *key);
+    if keys().all(|key| canonical_name(scope, key) == key) {
+        return Ok(());
+    }
+
+    let name_of = |java: &str| keys().rfind(|own| canonical_name(scope, own) == java);
+    all().check_own_names(
+        |java| name_of(java).is_some(),
+        |java| name_of(java).is_some_and(|own| own != java),
+    )
 }
 
 /// Configures the transactional producer of a member with `output`.
@@ -167,7 +202,13 @@ fn producer_of_output(
         }
     }
     let is_set = |key: &str| keys.iter().any(|own| same_key(own, key, Some(scope)));
-    settle_reconnect_backoff(is_set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+    if library.is_java() {
+        settle_reconnect_backoff(
+            is_set,
+            config.reconnect_backoff,
+            &mut config.reconnect_backoff_max,
+        );
+    }
 
     config.transactional_id.clone_from(&written.name);
     if let Err(error) = config.settle(|key| key == "transactional.id" || is_set(key)) {
@@ -256,7 +297,7 @@ fn requested_settings<'a>(
     settings
 }
 
-/// Kafka's clients stop backing off exponentially when only the first wait is set
+/// Java's clients stop backing off exponentially when only the first wait is set
 /// (`CommonClientConfigs.postProcessReconnectBackoffConfigs`).
 fn settle_reconnect_backoff(is_set: impl Fn(&str) -> bool, first: Duration, max: &mut Duration) {
     if is_set("reconnect.backoff.ms") && !is_set("reconnect.backoff.max.ms") {

@@ -30,6 +30,7 @@ mod fixes;
 mod goal;
 mod guarantees;
 mod lab;
+mod libraries;
 mod list;
 mod moves;
 mod owners;
@@ -39,6 +40,7 @@ mod recheck;
 mod roll;
 mod schedule;
 mod seeds;
+mod servers;
 mod survey;
 
 use copy::ChosenCopy;

@@ -1,7 +1,7 @@
 //! Says who has to apply a change: the brokers, a topic, an application or an operator.
 
 use faultline_config::{ClientProfile, Scope, modelled};
-use faultline_scenario::{Scenario, Topic, Variant, Workload, output, render};
+use faultline_scenario::{Scenario, ShareKey, Topic, Variant, Workload, output, render};
 use faultline_verdict::{Owner, Step, Text};
 use itertools::Itertools as _;
 use serde_json::json;
@@ -9,14 +9,7 @@ use toml_edit::{DocumentMut, Item};
 
 use crate::edit::{Alteration, Change, Edit, Place, without_repeats};
 use crate::goal::BrokenLimit;
-
-/// In KRaft, these keys take effect on the controllers.
-const OF_CONTROLLERS: [&str; 4] = [
-    "controllers",
-    "controller-racks",
-    "broker.session.timeout.ms",
-    "controller.quorum.fetch.timeout.ms",
-];
+use crate::servers;
 
 /// One holder of a setting that an edit changes.
 pub(crate) struct Holder {
@@ -27,6 +20,45 @@ pub(crate) struct Holder {
     /// The value of a property and its default, as Java spells them.
     pub value: Option<String>,
     pub default: Option<String>,
+}
+
+impl Holder {
+    /// Its library and its kind of client, if the edit changes a setting of that library.
+    fn client(&self, edit: &Edit) -> Option<(&'static ClientProfile, Scope)> {
+        let library = self.library.filter(|_| edit.is_property())?;
+        if matches!(self.owner, Owner::Producers { .. } | Owner::ProducerOfGroup { .. }) {
+            Some((library, Scope::Producer))
+        } else if matches!(self.owner, Owner::Group { .. } | Owner::Consumers { .. }) {
+            Some((library, Scope::Consumer))
+        } else {
+            None
+        }
+    }
+
+    /// Its own name for the key of an edit, and its own word for a value.
+    fn spell(&self, edit: &Edit, value: &str) -> (String, String) {
+        let Some((library, scope)) = self.client(edit) else {
+            return (edit.key.clone(), value.to_owned());
+        };
+        let spelled = library.spell_for(scope, &edit.key, value);
+        let (name, value) = spelled.split_once('=').expect("it has a value");
+        (name.to_owned(), value.to_owned())
+    }
+
+    fn change(&self, edit: &Edit) -> Text {
+        let (name, value) = self.spell(edit, &edit.value);
+        if self.client(edit).is_some_and(|(it, _)| it.is_removal(&edit.key, &edit.value)) {
+            return Text::say("step-removal", json!({ "name": name }));
+        }
+        Text::verbatim(format!("{name}={value}"))
+    }
+
+    fn line(&self, edit: &Edit) -> Option<String> {
+        match self.client(edit) {
+            Some((library, scope)) => library.source_line(scope, &edit.key, &edit.value),
+            None => servers::line(&self.owner, edit),
+        }
+    }
 }
 
 /// The holders whose setting an edit changes.
@@ -44,15 +76,11 @@ pub(crate) fn of(edit: &Edit, variant: &Variant) -> Vec<Holder> {
         |owner, value, default| vec![Holder { owner, library: None, index: 0, value, default }];
 
     match edit.place {
-        Place::Cluster => {
-            let is_of_controllers = OF_CONTROLLERS.contains(&key);
-            let owner = if is_of_controllers { Owner::Controllers } else { Owner::Brokers };
-            single(
-                owner,
-                variant.cluster.config.entries().remove(key),
-                default_of(Scope::Broker, key),
-            )
-        }
+        Place::Cluster => single(
+            servers::owner(edit),
+            variant.cluster.config.entries().remove(key),
+            default_of(Scope::Broker, key),
+        ),
         Place::Mirror => {
             let value = variant.mirror.as_ref().and_then(|mirror| mirror.property(key));
             single(Owner::Mirror, value.map(str::to_owned), None)
@@ -107,6 +135,9 @@ fn of_client(edit: &Edit, index: usize, client: &Workload, variant: &Variant) ->
             library = output.config.client;
             Owner::ProducerOfGroup { name: member.group.clone(), library: library.name }
         }
+        (Some(member), _) if ShareKey::named(&key).is_some_and(ShareKey::is_of_group) => {
+            Owner::GroupOnBrokers { name: member.group.clone() }
+        }
         (Some(member), _) => Owner::Group { name: member.group.clone(), library: library.name },
         (None, _) if edit.place == Place::Producer => {
             Owner::Producers { topic, library: library.name }
@@ -125,23 +156,21 @@ fn of_client(edit: &Edit, index: usize, client: &Workload, variant: &Variant) ->
 /// The steps of a change that is for these `limits`. `scenario` has only the unchanged variant.
 pub(crate) fn steps(change: &Change, scenario: &Scenario, limits: &[BrokenLimit]) -> Vec<Step> {
     let limits = Vec::from_iter(limits.iter().map(|limit| limit.name.clone()));
-    let step = |owner, change, before| Step { owner, change, before, limits: limits.clone() };
+    let step =
+        |owner, change, before| Step { owner, change, before, line: None, limits: limits.clone() };
     let written: DocumentMut = render(scenario, &[]).parse().expect("a scenario is TOML");
 
     let mut steps = Vec::new();
     for edit in &change.edits {
         for holder in of(edit, &scenario.variants[0]) {
-            let spell = |value: &str| match holder.library {
-                Some(library) if edit.is_property() => library.spell(&edit.key, value),
-                Some(_) | None => format!("{}={value}", edit.key),
-            };
             let old = holder.value.clone().or_else(|| key_of_file(edit, &holder, &written));
             if old.as_ref() == Some(&edit.value) {
                 continue;
             }
 
-            let before = old.and_then(|old| Some(spell(&old).split_once('=')?.1.to_owned()));
-            steps.push(step(holder.owner.clone(), Text::verbatim(spell(&edit.value)), before));
+            let before = old.map(|old| holder.spell(edit, &old).1).filter(|old| old != "null");
+            let plain = step(holder.owner.clone(), holder.change(edit), before);
+            steps.push(Step { line: holder.line(edit), ..plain });
         }
     }
 

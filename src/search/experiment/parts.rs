@@ -10,8 +10,8 @@ use crate::candidates::with_heartbeat;
 use crate::edit::{Change, Edit};
 use crate::fixes::Case;
 use crate::goal::BrokenLimit;
-use crate::owners;
 use crate::schedule::Procedure;
+use crate::{libraries, owners};
 
 /// A smaller number is a count of replicas or a switch, such as `flush.messages=1`. Its neighbours
 /// mean something else, and are no milder forms of it.
@@ -173,24 +173,32 @@ impl Parts {
     /// All parts as one change of a `variant`.
     pub fn change(&self, variant: &Variant) -> Change {
         let mut whole = Change::of(Vec::new());
-        for Part { change, .. } in &self.all {
-            whole.edits.extend(change.edits.iter().flat_map(|it| with_heartbeat(it, variant)));
-            whole.alterations.extend(change.alterations.iter().cloned());
+        for part in &self.all {
+            let change = self.completed(part, variant);
+            whole.edits.extend(change.edits);
+            whole.alterations.extend(change.alterations);
         }
         whole.procedure = self.procedure().cloned();
         whole
+    }
+
+    /// The change of one part, with the settings that cannot be left out beside it.
+    fn completed(&self, part: &Part, variant: &Variant) -> Change {
+        let mut change = part.change.clone();
+        if let Some(edit) = part.edit() {
+            let all = Vec::from_iter(self.all.iter().filter_map(Part::edit));
+            change.edits = with_heartbeat(edit, variant);
+            change.edits.extend(libraries::companions(edit, &all, variant));
+        }
+        change
     }
 
     /// What each owner has to do. `scenario` has only the unchanged variant.
     pub fn steps(&self, scenario: &Scenario) -> Vec<Step> {
         let mut steps = Vec::new();
         for part in &self.all {
-            let alone = Parts { all: vec![part.clone()], witnesses: 1 };
-            steps.extend(owners::steps(
-                &alone.change(&scenario.variants[0]),
-                scenario,
-                &part.limits,
-            ));
+            let change = self.completed(part, &scenario.variants[0]);
+            steps.extend(owners::steps(&change, scenario, &part.limits));
         }
         owners::in_order(steps)
     }

@@ -210,7 +210,7 @@ modes! {
     }
     StartedAtLatest {
         scenario: "latest-skips-early-records",
-        prevents: [ResetToEarliest, ShorterMetadataMaxAgeOfConsumers],
+        prevents: [ResetToEarliest, ShorterMetadataMaxAgeOfConsumers, WatchPartitions],
         does_not: [LongerRetention],
         costs: [ConsumerBacklog, ConsumerNotRunning, NewPartitionUnseen],
         words: [
@@ -693,7 +693,7 @@ modes! {
         ],
     }
     NewPartitionUnseen {
-        prevents: [ShorterMetadataMaxAgeOfConsumers],
+        prevents: [ShorterMetadataMaxAgeOfConsumers, WatchPartitions],
         words: [
             "add partitions", "metadata.max.age.ms", "new partition not consumed", "five minutes",
         ],

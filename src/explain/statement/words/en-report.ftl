@@ -163,15 +163,22 @@ step-owner = {$kind ->
     [operator] the operator
     [controllers] controllers
     [brokers] brokers
+    [features] the features of the cluster
+    [server-files] the files of brokers and controllers, with a restart
+    [controller-files] the controllers' files, with a restart
+    [broker-files] the brokers' files, with a restart
+    [cluster-default] the cluster-wide default
     [topic] topic {$name}
+    [group-on-brokers] group {$name}, on the brokers
     [producers] producers of {$topic} ({$library})
     [group] group {$name} ({$library})
     [producer-of-group] the producer of group {$name} ({$library})
     [consumers] consumers of {$topic} ({$library})
     [mirror] MirrorMaker
-   *[target-brokers] brokers of the target
+   *[target-brokers] the cluster-wide default of the target
     }
 step-with-owner = {$change} for {$owner}
+step-removal = remove {$name}
 step-before = was {$value}
 step-limits = for {$limits}
 all-steps = all of these
@@ -184,6 +191,8 @@ comparison =
     .metric = Expectation
     .before = Before
     .after = After
+    .lines = How to apply it
+    .without-lines = The table above has further changes, which no single line makes.
     .markdown = In Markdown for a change request, with the price and what still fails
 comparison-seed = Both runs have seed {$seed}.
 

@@ -151,15 +151,22 @@ step-owner = {$kind ->
     [operator] 运维人员
     [controllers] Controller
     [brokers] Broker
+    [features] 集群的特性级别
+    [server-files] Broker 和 Controller 的配置文件（需重启）
+    [controller-files] Controller 的配置文件（需重启）
+    [broker-files] Broker 的配置文件（需重启）
+    [cluster-default] 集群级默认配置
     [topic] Topic {$name}
+    [group-on-brokers] 消费组 {$name} 在 Broker 上的配置
     [producers] {$topic} 的生产者（{$library}）
     [group] 消费组 {$name}（{$library}）
     [producer-of-group] 消费组 {$name} 的生产者（{$library}）
     [consumers] {$topic} 的消费者（{$library}）
     [mirror] MirrorMaker
-   *[target-brokers] 目标集群的 Broker
+   *[target-brokers] 目标集群的集群级默认配置
     }
 step-with-owner = {$owner}：{$change}
+step-removal = 删除 {$name}
 step-before = 原为 {$value}
 step-limits = 针对 {$limits}
 all-steps = 以上全部
@@ -172,6 +179,8 @@ comparison =
     .metric = 预期
     .before = 改动前
     .after = 改动后
+    .lines = 如何应用
+    .without-lines = 上表中还有其他改动，它们无法用一行配置完成。
     .markdown = 用于变更申请的 `Markdown`，含代价和仍未解决的问题
 comparison-seed = 两次运行的种子都是 {$seed}。
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use faultline_log::compression::Compression;
 use faultline_log::{CleanupPolicy, Ratio, StoredCompression, TimestampType};
 
-use super::kind::{Kind, Setting};
+use super::kind::{DURATION_MAX_MS, Kind, Setting};
 use crate::{
     Acks, AssignmentStrategy, Assignor, BrokerConfig, ConsumerConfig, GroupProtocol, Isolation,
     MetadataRecovery, MetadataVersion, MigrationPolicy, OffsetReset, Partitioner, ProducerConfig,
@@ -67,6 +67,8 @@ const COOPERATIVE_STICKY: &str = "org.apache.kafka.clients.consumer.CooperativeS
 /// Kafka's default list.
 const RANGE_COOPERATIVE: &str = "org.apache.kafka.clients.consumer.RangeAssignor,\
      org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
+const RANGE_ROUND_ROBIN: &str = "org.apache.kafka.clients.consumer.RangeAssignor,\
+     org.apache.kafka.clients.consumer.RoundRobinAssignor";
 const ROUND_ROBIN: &str = "org.apache.kafka.clients.producer.RoundRobinPartitioner";
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -107,6 +109,7 @@ choices! {
         "range" => Self::One(Assignor::Range),
         "roundrobin" => Self::One(Assignor::RoundRobin),
         "range,roundrobin" => Self::RangeThenRoundRobin,
+        RANGE_ROUND_ROBIN => Self::RangeThenRoundRobin,
         "sticky" => Self::One(Assignor::Sticky),
         "cooperative-sticky" => Self::One(Assignor::CooperativeSticky),
     }
@@ -206,7 +209,10 @@ const fn long(min: i64) -> Kind {
     Kind::Int { min, max: i64::MAX }
 }
 const fn millis(min: i64) -> Kind {
-    Kind::Millis { min }
+    Kind::Millis { min, max: i32::MAX as i64 }
+}
+const fn long_millis(min: i64) -> Kind {
+    Kind::Millis { min, max: DURATION_MAX_MS }
 }
 
 const REPLICATION_FACTOR: Kind = Kind::Int { min: 1, max: i16::MAX as i64 };
@@ -230,7 +236,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     ),
     key!("metadata.version", "4.0-IV1", Kind::Choice(&MetadataVersion::NAMES), metadata_version),
     key!("kraft.version", "0", Kind::Int { min: 0, max: 1 }, kraft_version),
-    key!("replica.lag.time.max.ms", "30000", millis(1), replica_lag_time_max),
+    key!("replica.lag.time.max.ms", "30000", long_millis(1), replica_lag_time_max),
     key!("replica.fetch.wait.max.ms", "500", millis(0), replica_fetch_wait_max),
     key!("replica.fetch.min.bytes", "1", int(0), replica_fetch_min_bytes),
     key!("replica.fetch.max.bytes", "1048576", int(0), replica_fetch_max_bytes),
@@ -259,7 +265,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "replica.high.watermark.checkpoint.interval.ms",
         "5000",
-        millis(1),
+        long_millis(1),
         replica_high_watermark_checkpoint_interval
     ),
     key!(
@@ -280,9 +286,9 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
         long(1),
         log_flush_scheduler_interval_ms
     ),
-    key!("log.retention.check.interval.ms", "300000", millis(1), log_retention_check_interval),
-    key!("log.initial.task.delay.ms", "30000", millis(0), log_initial_task_delay),
-    key!("log.dir.failure.timeout.ms", "30000", millis(1), log_dir_failure_timeout),
+    key!("log.retention.check.interval.ms", "300000", long_millis(1), log_retention_check_interval),
+    key!("log.initial.task.delay.ms", "30000", long_millis(0), log_initial_task_delay),
+    key!("log.dir.failure.timeout.ms", "30000", long_millis(1), log_dir_failure_timeout),
     key!("producer.id.expiration.ms", "86400000", millis(1), producer_id_expiration),
     key!("producer.id.block.size", "1000", int(1), producer_id_block_size),
     key!(
@@ -313,7 +319,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "metadata.log.max.snapshot.interval.ms",
         "3600000",
-        millis(0),
+        long_millis(0),
         metadata_log.snapshot_interval
     ),
     key!("metadata.max.retention.bytes", "104857600", long(-1), metadata_log.retention_bytes),
@@ -334,15 +340,9 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
         leader_imbalance_check_interval
     ),
     key!(
-        "leader.imbalance.per.broker.percentage",
-        "10",
-        int(0),
-        leader_imbalance_per_broker_percentage
-    ),
-    key!(
         "unclean.leader.election.interval.ms",
         "300000",
-        millis(1),
+        long_millis(1),
         unclean_leader_election_interval
     ),
     key!("auto.create.topics.enable", "true", Kind::Bool, auto_create_topics_enable),
@@ -357,11 +357,16 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
         socket_request_max_bytes
     ),
     key!("queued.max.request.bytes", "138412032", long(-1), queued_max_request_bytes),
-    key!("socket.connection.setup.timeout.ms", "10000", millis(1), socket_connection_setup_timeout),
+    key!(
+        "socket.connection.setup.timeout.ms",
+        "10000",
+        long_millis(1),
+        socket_connection_setup_timeout
+    ),
     key!(
         "socket.connection.setup.timeout.max.ms",
         "30000",
-        millis(1),
+        long_millis(1),
         socket_connection_setup_timeout_max
     ),
     key!("connections.max.idle.ms", "600000", long(-1), connections_max_idle_ms),
@@ -419,7 +424,12 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!("group.share.assignment.interval.ms", "1000", millis(0), groups.share.assignment_interval),
     key!("group.share.max.size", "200", Kind::Int { min: 1, max: 1_000 }, groups.share.max_size),
     key!("group.share.max.share.sessions", "2000", int(1), groups.share.max_sessions),
-    key!("group.share.record.lock.duration.ms", "30000", millis(1_000), groups.share.lock_duration),
+    key!(
+        "group.share.record.lock.duration.ms",
+        "30000",
+        Kind::Millis { min: 1_000, max: 3_600_000 },
+        groups.share.lock_duration
+    ),
     key!(
         "group.share.delivery.count.limit",
         "5",
@@ -449,27 +459,37 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "group.share.min.record.lock.duration.ms",
         "15000",
-        int(1),
+        Kind::Int { min: 1_000, max: 30_000 },
         groups.share.bounds.min_lock_ms
     ),
     key!(
         "group.share.max.record.lock.duration.ms",
         "60000",
-        int(1),
+        Kind::Int { min: 30_000, max: 3_600_000 },
         groups.share.bounds.max_lock_ms
     ),
-    key!("group.share.min.delivery.count.limit", "2", int(1), groups.share.bounds.min_deliveries),
-    key!("group.share.max.delivery.count.limit", "10", int(1), groups.share.bounds.max_deliveries),
+    key!(
+        "group.share.min.delivery.count.limit",
+        "2",
+        Kind::Int { min: 2, max: 5 },
+        groups.share.bounds.min_deliveries
+    ),
+    key!(
+        "group.share.max.delivery.count.limit",
+        "10",
+        Kind::Int { min: 5, max: 25 },
+        groups.share.bounds.max_deliveries
+    ),
     key!(
         "group.share.min.partition.max.record.locks",
         "100",
-        int(1),
+        Kind::Int { min: 100, max: 2_000 },
         groups.share.bounds.min_locks
     ),
     key!(
         "group.share.max.partition.max.record.locks",
         "4000",
-        int(1),
+        Kind::Int { min: 2_000, max: 10_000 },
         groups.share.bounds.max_locks
     ),
     key!("share.coordinator.state.topic.num.partitions", "50", int(1), shares.topic_num_partitions),
@@ -514,7 +534,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "offsets.retention.check.interval.ms",
         "600000",
-        millis(1),
+        long_millis(1),
         groups.offsets_retention_check_interval
     ),
     key!("offsets.topic.num.partitions", "50", int(1), groups.offsets_topic_num_partitions),
@@ -624,7 +644,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!("compression.type", "producer", STORED_COMPRESSIONS, log.compression),
     key!("log.cleanup.policy" or "cleanup.policy", "delete", CLEANUP_POLICIES, log.cleanup_policy),
     key!("log.cleaner.enable", "true", Kind::Bool, log_cleaner_enable),
-    key!("log.cleaner.backoff.ms", "15000", millis(1), log_cleaner_backoff),
+    key!("log.cleaner.backoff.ms", "15000", long_millis(1), log_cleaner_backoff),
     key!(
         "log.cleaner.min.cleanable.ratio" or "min.cleanable.dirty.ratio",
         "0.5",
@@ -634,7 +654,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "log.cleaner.min.compaction.lag.ms" or "min.compaction.lag.ms",
         "0",
-        millis(0),
+        long_millis(0),
         log.compaction.min_compaction_lag
     ),
     key!(
@@ -646,7 +666,7 @@ pub(super) const BROKER: &[Key<BrokerConfig>] = &[
     key!(
         "log.cleaner.delete.retention.ms" or "delete.retention.ms",
         "86400000",
-        millis(0),
+        long_millis(0),
         log.compaction.delete_retention
     ),
 ];
@@ -675,9 +695,9 @@ pub(super) const TOPIC: &[Key<TopicConfig>] = &[
     key!("compression.type", "producer", STORED_COMPRESSIONS, compression),
     key!("cleanup.policy", "delete", CLEANUP_POLICIES, cleanup_policy),
     key!("min.cleanable.dirty.ratio", "0.5", Kind::Ratio, min_cleanable_dirty_ratio),
-    key!("min.compaction.lag.ms", "0", millis(0), min_compaction_lag),
+    key!("min.compaction.lag.ms", "0", long_millis(0), min_compaction_lag),
     key!("max.compaction.lag.ms", "9223372036854775807", long(1), max_compaction_lag_ms),
-    key!("delete.retention.ms", "86400000", millis(0), delete_retention),
+    key!("delete.retention.ms", "86400000", long_millis(0), delete_retention),
     key!("leader.replication.throttled.replicas", "", Kind::Replicas, throttled_leaders),
     key!("follower.replication.throttled.replicas", "", Kind::Replicas, throttled_followers),
     key!("errors.deadletterqueue.group.enable", "false", Kind::Bool, takes_dead_letters),
@@ -687,7 +707,7 @@ pub(super) const PRODUCER: &[Key<ProducerConfig>] = &[
     key!("acks", "all", ACKS, acks),
     key!("enable.idempotence", "true", Kind::Bool, enable_idempotence),
     key!("compression.type", "none", COMPRESSIONS, compression),
-    key!("linger.ms", "5", millis(0), linger),
+    key!("linger.ms", "5", long_millis(0), linger),
     key!("batch.size", "16384", int(0), batch_size),
     key!(
         "max.in.flight.requests.per.connection",
@@ -696,13 +716,13 @@ pub(super) const PRODUCER: &[Key<ProducerConfig>] = &[
         max_in_flight_requests_per_connection
     ),
     key!("retries", "2147483647", int(0), retries),
-    key!("retry.backoff.ms", "100", millis(0), retry_backoff),
-    key!("retry.backoff.max.ms", "1000", millis(0), retry_backoff_max),
+    key!("retry.backoff.ms", "100", long_millis(0), retry_backoff),
+    key!("retry.backoff.max.ms", "1000", long_millis(0), retry_backoff_max),
     key!("request.timeout.ms", "30000", millis(0), request_timeout),
     key!("produce.timeout.ms", "0", millis(0), produce_timeout),
     key!("delivery.timeout.ms", "120000", millis(0), delivery_timeout),
-    key!("max.block.ms", "60000", millis(0), max_block),
-    key!("metadata.max.age.ms", "300000", millis(0), metadata_max_age),
+    key!("max.block.ms", "60000", long_millis(0), max_block),
+    key!("metadata.max.age.ms", "300000", long_millis(0), metadata_max_age),
     key!(
         "metadata.recovery.strategy",
         "rebootstrap",
@@ -712,19 +732,24 @@ pub(super) const PRODUCER: &[Key<ProducerConfig>] = &[
     key!(
         "metadata.recovery.rebootstrap.trigger.ms",
         "300000",
-        millis(0),
+        long_millis(0),
         metadata_recovery_rebootstrap_trigger
     ),
     key!("max.request.size", "1048576", int(0), max_request_size),
     key!("buffer.memory", "33554432", long(0), buffer_memory),
     key!("queue.buffering.max.messages", "0", int(0), buffer_records),
-    key!("reconnect.backoff.ms", "50", millis(0), reconnect_backoff),
-    key!("reconnect.backoff.max.ms", "1000", millis(0), reconnect_backoff_max),
-    key!("socket.connection.setup.timeout.ms", "10000", millis(0), socket_connection_setup_timeout),
+    key!("reconnect.backoff.ms", "50", long_millis(0), reconnect_backoff),
+    key!("reconnect.backoff.max.ms", "1000", long_millis(0), reconnect_backoff_max),
+    key!(
+        "socket.connection.setup.timeout.ms",
+        "10000",
+        long_millis(0),
+        socket_connection_setup_timeout
+    ),
     key!(
         "socket.connection.setup.timeout.max.ms",
         "30000",
-        millis(0),
+        long_millis(0),
         socket_connection_setup_timeout_max
     ),
     key!("connections.max.idle.ms", "540000", long(-1), connections_max_idle_ms),
@@ -759,9 +784,9 @@ pub(super) const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!("max.poll.records", "500", int(1), max_poll_records),
     key!("check.crcs", "true", Kind::Bool, check_crcs),
     key!("request.timeout.ms", "30000", millis(0), request_timeout),
-    key!("retry.backoff.ms", "100", millis(0), retry_backoff),
-    key!("retry.backoff.max.ms", "1000", millis(0), retry_backoff_max),
-    key!("metadata.max.age.ms", "300000", millis(0), metadata_max_age),
+    key!("retry.backoff.ms", "100", long_millis(0), retry_backoff),
+    key!("retry.backoff.max.ms", "1000", long_millis(0), retry_backoff_max),
+    key!("metadata.max.age.ms", "300000", long_millis(0), metadata_max_age),
     key!(
         "metadata.recovery.strategy",
         "rebootstrap",
@@ -771,16 +796,21 @@ pub(super) const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!(
         "metadata.recovery.rebootstrap.trigger.ms",
         "300000",
-        millis(0),
+        long_millis(0),
         metadata_recovery_rebootstrap_trigger
     ),
-    key!("reconnect.backoff.ms", "50", millis(0), reconnect_backoff),
-    key!("reconnect.backoff.max.ms", "1000", millis(0), reconnect_backoff_max),
-    key!("socket.connection.setup.timeout.ms", "10000", millis(0), socket_connection_setup_timeout),
+    key!("reconnect.backoff.ms", "50", long_millis(0), reconnect_backoff),
+    key!("reconnect.backoff.max.ms", "1000", long_millis(0), reconnect_backoff_max),
+    key!(
+        "socket.connection.setup.timeout.ms",
+        "10000",
+        long_millis(0),
+        socket_connection_setup_timeout
+    ),
     key!(
         "socket.connection.setup.timeout.max.ms",
         "30000",
-        millis(0),
+        long_millis(0),
         socket_connection_setup_timeout_max
     ),
     key!("connections.max.idle.ms", "540000", long(-1), connections_max_idle_ms),

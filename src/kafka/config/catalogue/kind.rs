@@ -15,9 +15,10 @@ pub enum Kind {
         max: i64,
     },
     Bool,
-    /// A number of milliseconds, at least `min`.
+    /// A number of milliseconds.
     Millis {
         min: i64,
+        max: i64,
     },
     /// A number of seconds, at least `min`.
     Seconds {
@@ -35,9 +36,9 @@ pub enum Kind {
     Replicas,
 }
 
-/// The largest accepted duration, about 68 years. Kafka accepts any `long`, but no simulation lasts
-/// that long.
-const DURATION_MAX_MS: i64 = i32::MAX as i64 * 1_000;
+/// The largest duration of the type LONG, about 68 years. Kafka accepts any, but no simulation
+/// lasts that long.
+pub(super) const DURATION_MAX_MS: i64 = i32::MAX as i64 * 1_000;
 
 /// Reads a value of the type BOOLEAN, in any case and with blanks around it
 /// (`ConfigDef.parseType`).
@@ -59,8 +60,8 @@ impl Kind {
         match self {
             Kind::Int { min, max } => whole(min, max).map(Setting::Int),
             Kind::Bool => boolean(text).map(Setting::Bool),
-            Kind::Millis { min } => {
-                whole(min, DURATION_MAX_MS).map(|n| Setting::Span(Duration::from_millis(n as u64)))
+            Kind::Millis { min, max } => {
+                whole(min, max).map(|n| Setting::Span(Duration::from_millis(n as u64)))
             }
             Kind::Seconds { min } => whole(min, DURATION_MAX_MS / 1_000)
                 .map(|n| Setting::Span(Duration::from_secs(n as u64))),
@@ -99,7 +100,12 @@ impl fmt::Display for Kind {
             Kind::Int { min, max: i64::MAX | INT_MAX } => write!(f, "an integer, at least {min}"),
             Kind::Int { min, max } => write!(f, "an integer from {min} to {max}"),
             Kind::Bool => f.write_str("true or false"),
-            Kind::Millis { min } => write!(f, "a whole number of milliseconds, at least {min}"),
+            Kind::Millis { min, max: DURATION_MAX_MS } => {
+                write!(f, "a whole number of milliseconds, at least {min}")
+            }
+            Kind::Millis { min, max } => {
+                write!(f, "a whole number of milliseconds from {min} to {max}")
+            }
             Kind::Seconds { min } => write!(f, "a whole number of seconds, at least {min}"),
             Kind::Ratio => f.write_str("a decimal number from 0 to 1"),
             Kind::Choice(words) | Kind::ChoiceInAnyCase(words) => {

@@ -4,8 +4,10 @@
 //!
 //! Bounds are those of Kafka's `ConfigDef`s, with two stricter rules. A duration is never negative.
 //! A period that paces a loop is at least one millisecond, because simulated time would stand still
-//! with zero.
+//! with zero. `bounds_tests` compares them.
 
+#[cfg(test)]
+mod bounds_tests;
 mod keys;
 mod kind;
 
@@ -425,6 +427,8 @@ mod tests {
                 Kind::Bool => (key.default == "false").to_string(),
                 // Two features have only the levels 0 and 1.
                 Kind::Int { max: 1, .. } if key.default == "1" => "0".to_owned(),
+                // Two keys have this maximum.
+                Kind::Int { max: 10_000, .. } => (number - 15_000).to_string(),
                 Kind::Int { max, .. } if max < number => max.to_string(),
                 Kind::Int { min, .. } if min > number => (min + number).to_string(),
                 Kind::Int { .. } | Kind::Millis { .. } | Kind::Seconds { .. } => number.to_string(),

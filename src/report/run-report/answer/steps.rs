@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use faultline_scenario::escape::{markdown, printable};
+use faultline_scenario::escape::{markdown, markdown_block, printable};
 use itertools::Itertools as _;
 use serde::Serialize;
 use serde_json::json;
@@ -23,6 +23,8 @@ struct StepRow {
     before: Option<String>,
     limits: String,
     #[serde(skip)]
+    line: Option<String>,
+    #[serde(skip)]
     is_of_operator: bool,
 }
 
@@ -32,8 +34,19 @@ pub struct Comparison {
     title: String,
     tables: Vec<Table>,
     note: Option<String>,
+    /// It is `None` if no step has a line.
+    instructions: Option<Instructions>,
     markdown_label: String,
     markdown: String,
+}
+
+/// The commands and the lines that make a change.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct Instructions {
+    title: String,
+    /// Each owner, with its lines.
+    blocks: Vec<(String, String)>,
+    note: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -48,6 +61,7 @@ impl Steps {
             owner: language.say("step-owner", json!(step.owner)),
             change: step.change.get(language).to_owned(),
             before: step.before.clone(),
+            line: step.line.clone(),
             is_of_operator: step.owner == Owner::Operator,
             limits: step.limits.join(&language.plain("comma")),
         };
@@ -131,14 +145,47 @@ impl Comparison {
         }
 
         let paragraphs = note.iter().chain(remarks).map(|paragraph| markdown(paragraph) + "\n");
-        let markdown = tables.iter().map(Table::markdown).chain(paragraphs).join("\n");
+        let instructions = Instructions::of(steps, language);
+        let parts = tables.iter().map(Table::markdown).chain(paragraphs);
+        let markdown = parts.chain(instructions.iter().map(Instructions::markdown)).join("\n");
         Comparison {
             title: word("title"),
             tables,
             note,
+            instructions,
             markdown_label: word("markdown"),
             markdown,
         }
+    }
+}
+
+impl Instructions {
+    fn of(steps: &Steps, language: Language) -> Option<Instructions> {
+        let mut blocks = Vec::new();
+        for (owner, rows) in &steps.0.iter().chunk_by(|row| &row.owner) {
+            let lines = rows.filter_map(|row| row.line.as_ref()).join("\n");
+            if !lines.is_empty() {
+                blocks.push((owner.clone(), lines));
+            }
+        }
+        if blocks.is_empty() {
+            return None;
+        }
+
+        let mut note = None;
+        if steps.0.iter().any(|row| row.line.is_none()) {
+            note = Some(language.label("comparison", "without-lines"));
+        }
+        Some(Instructions { title: language.label("comparison", "lines"), blocks, note })
+    }
+
+    fn markdown(&self) -> String {
+        let mut paragraphs = vec![format!("**{}**", self.title)];
+        for (owner, lines) in &self.blocks {
+            paragraphs.extend([markdown(owner), markdown_block(lines)]);
+        }
+        paragraphs.extend(self.note.as_deref().map(markdown));
+        paragraphs.join("\n\n") + "\n"
     }
 }
 

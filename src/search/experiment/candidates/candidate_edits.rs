@@ -38,10 +38,16 @@ pub(super) struct Row {
     applies: fn(&Seen<'_>) -> bool,
     /// The name of its price, among the `caveats` in the words of `faultline-statement`.
     pub caveat: Option<&'static str>,
+    /// Its value is a time that must not be longer than before for anybody.
+    pub shortens: bool,
 }
 
 fn row(place: Place, key: &'static str, value: fn(&Seen<'_>) -> Option<String>) -> Row {
-    Row { rank: Rank::Usual, place, key, value, applies: |_| true, caveat: None }
+    Row { rank: Rank::Usual, place, key, value, applies: |_| true, caveat: None, shortens: false }
+}
+
+fn shorter(place: Place, key: &'static str, value: fn(&Seen<'_>) -> Option<String>) -> Row {
+    Row { shortens: true, ..row(place, key, value) }
 }
 
 impl Row {
@@ -61,9 +67,15 @@ impl Row {
         Row { rank: Rank::LastResort, ..self }
     }
 
+    /// Some libraries have an option only for their producers.
+    fn has_option(&self, seen: &Seen<'_>) -> bool {
+        self.place != Place::Consumer
+            || seen.consumer().is_none_or(|it| !it.client.is_only_for_producers(self.key))
+    }
+
     /// The edit of all topics to which the row applies. The first of them decides the value.
     pub fn edit(&self, seen: &[Seen<'_>]) -> Option<Edit> {
-        let configured = seen.iter().filter(|it| (self.applies)(it));
+        let configured = seen.iter().filter(|it| (self.applies)(it) && self.has_option(it));
         let fitting = configured.filter(|it| (self.value)(it).is_some()).collect_vec();
         let value = (self.value)(fitting.first()?)?;
 
@@ -312,7 +324,7 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             .but("hanging-transaction"),
         ]),
         ShorterTransactionTimeout => Rows(vec![
-            row(Producer, "transaction.timeout.ms", |it| {
+            shorter(Producer, "transaction.timeout.ms", |it| {
                 below(10, it.transactional()?.transaction_timeout)
             })
             .but("long-transaction"),
@@ -321,20 +333,19 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             Rows(vec![row(Producer, "transactional.id", |it| it.id_of_predecessor())])
         }
         ShorterBrokerSessionTimeout => Rows(vec![
-            row(Cluster, "broker.session.timeout.ms", |it| {
+            shorter(Cluster, "broker.session.timeout.ms", |it| {
                 below(4, it.broker().broker_session_timeout)
             })
             .but("broker-pause"),
         ]),
         ShorterRequestTimeout => Rows(vec![
-            row(Producer, "request.timeout.ms", |it| {
+            shorter(Producer, "request.timeout.ms", |it| {
                 below(it.short_request_timeout_seconds(), it.producer()?.request_timeout)
             })
             .but("slow-broker"),
-            row(Consumer, "request.timeout.ms", |it| {
+            shorter(Consumer, "request.timeout.ms", |it| {
                 let consumer = it.consumer()?;
-                let lacks_option = consumer.client.is_only_for_producers("request.timeout.ms");
-                if lacks_option || !it.group_has_missed_election() {
+                if !it.group_has_missed_election() {
                     return None;
                 }
                 below(it.short_request_timeout_seconds(), consumer.request_timeout)
@@ -342,16 +353,16 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             .but("slow-broker"),
         ]),
         ShorterReplicaLagTimeMax => Rows(vec![
-            row(Cluster, "replica.lag.time.max.ms", |it| {
+            shorter(Cluster, "replica.lag.time.max.ms", |it| {
                 below(10, it.broker().replica_lag_time_max)
             })
             .but("isr-shrinks"),
         ]),
         ShorterSocketConnectionSetupTimeout => Rows(vec![
-            row(Producer, "socket.connection.setup.timeout.ms", |it| {
+            shorter(Producer, "socket.connection.setup.timeout.ms", |it| {
                 below(2, it.producer()?.socket_connection_setup_timeout)
             }),
-            row(Consumer, "socket.connection.setup.timeout.ms", |it| {
+            shorter(Consumer, "socket.connection.setup.timeout.ms", |it| {
                 if !it.group_has_missed_election() {
                     return None;
                 }
@@ -359,19 +370,20 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             }),
         ]),
         ShorterConnectionsMaxIdle => {
-            Rows(vec![row(Producer, "connections.max.idle.ms", |it| it.below_idle_limit())])
+            Rows(vec![shorter(Producer, "connections.max.idle.ms", |it| it.below_idle_limit())])
         }
         ShorterConnectionsMaxIdleOfBrokers => Rows(vec![
-            row(Cluster, "connections.max.idle.ms", |it| it.below_idle_limit()).but("all-clients"),
+            shorter(Cluster, "connections.max.idle.ms", |it| it.below_idle_limit())
+                .but("all-clients"),
         ]),
         ShorterMetadataMaxAgeOfProducers => {
-            Rows(vec![row(Producer, "metadata.max.age.ms", |it| it.below_idle_limit())])
+            Rows(vec![shorter(Producer, "metadata.max.age.ms", |it| it.below_idle_limit())])
         }
         LongerReconnectBackoff => Rows(vec![row(Producer, "reconnect.backoff.ms", |it| {
             when(it.producer()?.reconnect_backoff_max < it.producer()?.retry_backoff, 2000)
         })]),
         NewBootstrap => Rows(vec![
-            row(Producer, "metadata.recovery.rebootstrap.trigger.ms", |_| always(10_000))
+            shorter(Producer, "metadata.recovery.rebootstrap.trigger.ms", |_| always(10_000))
                 .fallback(),
             row(Producer, "metadata.recovery.strategy", |_| always("rebootstrap")).fallback(),
         ]),
@@ -413,8 +425,14 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             .but("offsets-still-expire"),
         ]),
         ShorterMetadataMaxAgeOfConsumers => Rows(vec![
-            row(Consumer, "metadata.max.age.ms", |it| below(5, it.consumer()?.metadata_max_age))
-                .fallback()
+            shorter(Consumer, "metadata.max.age.ms", |it| {
+                below(5, it.consumer()?.metadata_max_age)
+            })
+            .fallback()
+            .but("next-refresh"),
+        ]),
+        WatchPartitions => Rows(vec![
+            row(Consumer, "watch.partitions", |it| when(!it.consumer()?.watches_partitions, true))
                 .but("next-refresh"),
         ]),
         LogAppendTime => Rows(vec![
@@ -498,7 +516,7 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             .but("slow-takeover"),
         ]),
         ShorterSessionTimeout => Rows(vec![
-            row(Consumer, "session.timeout.ms", |it| below(10, it.consumer()?.session_timeout))
+            shorter(Consumer, "session.timeout.ms", |it| below(10, it.consumer()?.session_timeout))
                 .but("member-pause"),
         ]),
         ShareResetToEarliest => Rows(vec![row(Consumer, "share.auto.offset.reset", |it| {
@@ -544,7 +562,7 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             })])
         }
         MoreFrequentCommits => Rows(vec![
-            row(Consumer, "auto.commit.interval.ms", |it| {
+            shorter(Consumer, "auto.commit.interval.ms", |it| {
                 below(1, it.consumer().filter(|it| it.enable_auto_commit)?.auto_commit_interval)
             }),
             row(Consumer, "max.poll.records", |it| {

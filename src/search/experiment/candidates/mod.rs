@@ -5,6 +5,8 @@
 //! The trials then decide whether a change helps.
 
 mod candidate_edits;
+#[cfg(test)]
+mod printed_tests;
 mod seen;
 mod timers;
 
@@ -23,7 +25,7 @@ pub(crate) use self::seen::ROUND_MS;
 use self::seen::Seen;
 pub(crate) use self::timers::with_heartbeat;
 use crate::edit::{Alteration, Change, Edit, Place};
-use crate::moves;
+use crate::{libraries, moves};
 
 /// The order in which candidates are tried. A later rank is tried only if no earlier one is enough.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -342,6 +344,11 @@ impl<'a> Candidates<'a> {
             // Producers and members get one value for a key that they share, as with `--set`.
             if let Some(earlier) = earlier {
                 edit.value.clone_from(&earlier.value);
+            }
+            edit = libraries::accepted(edit, self.variant);
+            if row.shortens {
+                let Some(shorter) = libraries::only_shorter(edit, self.variant) else { continue };
+                edit = shorter;
             }
             edits.extend(self.with_prerequisites(edit, seen));
             rank = row.rank;

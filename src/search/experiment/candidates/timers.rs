@@ -11,7 +11,7 @@ use itertools::Itertools as _;
 
 use super::seen::{ROUND_MS, rounded_down};
 use crate::edit::{Change, Edit, Place};
-use crate::owners;
+use crate::{libraries, owners};
 
 /// A timer that ends a wait, and that may be shortened.
 struct Timer {
@@ -155,7 +155,8 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
 
     for workload in &variant.workloads {
         let is_producer = matches!(workload.role, Role::Producer { .. });
-        let has_key = workload.library_with(key).is_some();
+        let library = workload.library_with(key);
+        let has_key = library.is_some_and(|it| is_producer || !it.is_only_for_producers(key));
         let [own, _] = workload.entries(None);
 
         if is_producer == (place == Place::Producer) && has_key && is_higher(own.get(key)) {
@@ -170,7 +171,7 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
             edit.topics.push(topic.clone());
         }
     }
-    if edit.topics.is_empty() { None } else { Some(edit) }
+    libraries::only_shorter(libraries::accepted(edit, variant), variant)
 }
 
 /// The candidates that loosen the limits of a timeline. Against a wait, more patience is no help.

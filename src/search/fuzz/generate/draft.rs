@@ -281,6 +281,7 @@ impl Additions {
         if let Some(shares) = self.shares {
             duration = duration.max(shares.apply(variant, pace));
         }
+        libraries::correct(variant);
         duration
     }
 }

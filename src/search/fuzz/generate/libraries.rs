@@ -1,5 +1,7 @@
 //! Gives the clients of a scenario other libraries than Java's.
 
+use std::time::Duration;
+
 use faultline_config::{ClientProfile, ConsumerConfig, GroupProtocol};
 use faultline_scenario::{Output, Role, Variant, Workload};
 use proptest::prelude::*;
@@ -36,6 +38,21 @@ impl Libraries {
     }
 }
 
+/// Moves each setting that a client's library would refuse to the nearest value that it accepts.
+pub(super) fn correct(variant: &mut Variant) {
+    for workload in &mut variant.workloads {
+        if let Role::Producer { config, .. } = &mut workload.role {
+            for (key, value) in config.settings().corrections() {
+                config.set(key, &value).expect("the library accepts it");
+            }
+        } else if let Some(config) = workload.consumer_config_mut() {
+            for (key, value) in config.settings().corrections() {
+                config.set(key, &value).expect("the library accepts it");
+            }
+        }
+    }
+}
+
 fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps_all: bool) {
     let [drawn, java] = workload.entries(None);
     let (kept, unsupported): (Vec<_>, Vec<_>) = drawn
@@ -64,7 +81,14 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
                 own.follow_transaction_timeout(own.transaction_timeout, |_| false);
             }
 
-            let settled = own.settle(|wanted| kept.iter().any(|(key, _)| *key == wanted));
+            let is_set = |wanted: &str| kept.iter().any(|(key, _)| *key == wanted);
+            let mut settled = own.settle(is_set);
+            if settled.is_err() {
+                for (key, value) in own.settings().corrections() {
+                    own.set(key, &value).expect("the library accepts it");
+                }
+                settled = own.settle(is_set);
+            }
             if settled.is_ok() {
                 *config = own;
             }
@@ -94,8 +118,10 @@ fn change_library(workload: &mut Workload, client: &'static ClientProfile, keeps
     if workload.client() == Some(client)
         && let Some(output) = workload.membership_mut().and_then(|it| it.output.as_mut())
     {
-        let timeout = output.config.transaction_timeout;
+        let drawn_ms = output.config.transaction_timeout.as_millis() as i64;
         **output = Output::new(output.topic.clone(), client, None);
+        let timeout_ms = output.config.settings().nearest("transaction.timeout.ms", drawn_ms);
+        let timeout = Duration::from_millis(timeout_ms.unsigned_abs());
         output.config.transaction_timeout = timeout;
         output.config.follow_transaction_timeout(timeout, |_| false);
     }
