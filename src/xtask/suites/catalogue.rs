@@ -4,6 +4,8 @@ use super::{Suite, SuiteSubject};
 use crate::site::BUILD_MODULE;
 
 const INSTALL_CLIENTS: &str = "tests/suites/clients/install";
+const PRINT_FIXES: &str =
+    "cargo test --profile $PROFILE --quiet --lib -- --ignored printed_tests::";
 const INSTALL_KAFKA: &str = "tests/suites/kafka/kafka install";
 const INSTALL_PLAYWRIGHT: &str = "tests/suites/pages/install";
 const BUILD_PACKAGES: &str = "packages/build";
@@ -313,10 +315,17 @@ const CLIENTS: &[Suite] = &[
         needs: &["go", "mvn", "node", "npm"],
         steps: &[
             INSTALL_KAFKA,
+            "tests/suites/clients/profiles/defaults",
             "tests/suites/clients/profiles/inside",
             "tests/suites/clients/profiles/transactions",
             "tests/suites/clients/profiles/confirm",
         ],
+    },
+    Suite {
+        name: "client-fixes",
+        about: "each real client starts with the lines that a Fix can print",
+        needs: &["go", "mvn", "node", "npm"],
+        steps: &[INSTALL_KAFKA, PRINT_FIXES, "tests/suites/clients/profiles/fixes/run"],
     },
     Suite {
         name: "transactions",
@@ -445,6 +454,12 @@ const KAFKA: &[Suite] = &[
             "FAULTLINE_BLESS=1 cargo test --profile $PROFILE --quiet --test cli -- \
              --include-ignored durability::",
         ],
+    },
+    Suite {
+        name: "kafka-fixes",
+        about: "each command and line that a Fix can print for servers takes effect on Kafka",
+        needs: &["mvn", "python3"],
+        steps: &[INSTALL_KAFKA, PRINT_FIXES, "tests/suites/kafka/fixes"],
     },
     Suite {
         name: "kafka-decisions",
