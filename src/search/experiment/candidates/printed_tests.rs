@@ -194,8 +194,11 @@ impl Client {
         }
 
         let library = self.library.name;
-        let case = |(role, lines, starts)| json!({ "library": library, "role": role, "lines": lines, "starts": starts });
-        cases.into_iter().map(case).collect()
+        let mut all = Vec::new();
+        for (role, lines, starts) in cases {
+            all.push(json!({ "library": library, "role": role, "lines": lines, "starts": starts }));
+        }
+        all
     }
 }
 
