@@ -1,6 +1,8 @@
 """Writes the pictures at the top of both READMEs. They show the example report, down to the end of its chart."""
 
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
@@ -14,6 +16,9 @@ def save(page, name):
     clip = {"x": 0, "y": 0, "width": WIDTH, "height": chart["y"] + chart["height"]}
     page.screenshot(path=ROOT / "docs" / name, full_page=True, clip=clip)
 
+
+if not subprocess.check_output(["fc-list", ":lang=zh-cn"]):
+    sys.exit("a Chinese font is missing: apt-get install fonts-noto-cjk")
 
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
