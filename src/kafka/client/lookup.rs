@@ -120,7 +120,9 @@ impl Lookup {
         let choice = match rpc.link_state(peer) {
             LinkState::Ready => NodeChoice::Ready(peer),
             LinkState::Connecting => NodeChoice::Connecting,
-            LinkState::Down { retry_at } if retry_at > now => NodeChoice::Blocked { until: retry_at },
+            LinkState::Down { retry_at } if retry_at > now => {
+                NodeChoice::Blocked { until: retry_at }
+            }
             LinkState::Down { .. } => NodeChoice::Connect(peer),
         };
         self.has_connected = !matches!(choice, NodeChoice::Blocked { .. });

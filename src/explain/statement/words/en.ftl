@@ -132,6 +132,7 @@ controller-elected = {$machine} became the active controller{$at}.
 limit = {$limit ->
     [request-timeout] {$machine} stopped waiting for {$about}
     [connection-timeout] {$machine} stopped connecting to {$about}
+    [produce-timeout] {$machine} learned that the leader had stopped waiting for its followers
     [delivery-timeout] {$machine} failed a batch that had waited too long
     [retries] {$machine} failed a batch after its last retry
     [max-block] {$machine} failed a send that had blocked too long

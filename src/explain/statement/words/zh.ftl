@@ -125,6 +125,7 @@ controller-elected = {$at}{$machine} 成为活跃 Controller。
 limit = {$at}{$limit ->
     [request-timeout] {$machine} 等待 {$about} 的响应超时
     [connection-timeout] {$machine} 连接 {$about} 超时
+    [produce-timeout] {$machine} 得知 Leader 等待 Follower 超时
     [delivery-timeout] {$machine} 的一个批次因等待过久而失败
     [retries] {$machine} 的一个批次因重试次数用尽而失败
     [max-block] {$machine} 的一次发送因阻塞过久而失败

@@ -81,6 +81,11 @@ impl Producer {
             };
 
             if let Some(code) = of_partition.error {
+                if code == ErrorCode::RequestTimedOut && !self.config.produce_timeout.is_zero() {
+                    let partition = self.accumulator.topic_partition(topic, in_flight.partition);
+                    let limit = Limit::ProduceTimeout.after(self.config.produce_timeout);
+                    self.note_limit(limit.in_partition(partition));
+                }
                 self.learn_leader(topic, of_partition, response);
                 let maybe_appended = may_have_appended(code, self.config.acks);
                 let rejection =

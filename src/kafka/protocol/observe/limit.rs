@@ -37,6 +37,9 @@ pub enum Limit {
     /// A client could not connect to the host `about`. Jitter and backoff change the time that it
     /// waits (KIP-601).
     ConnectionTimeout,
+    /// A leader told a producer that its followers had not copied a batch in the time that the
+    /// producer had given it.
+    ProduceTimeout,
     /// A producer failed a batch for its age.
     DeliveryTimeout,
     /// A producer failed a batch after its last retry.
@@ -98,6 +101,7 @@ impl Limit {
         match self {
             Limit::RequestTimeout => "request.timeout.ms",
             Limit::ConnectionTimeout => "socket.connection.setup.timeout.ms",
+            Limit::ProduceTimeout => "produce.timeout.ms",
             Limit::DeliveryTimeout => "delivery.timeout.ms",
             Limit::Retries => "retries",
             Limit::MaxBlock => "max.block.ms",

@@ -42,6 +42,10 @@ pub(super) struct Row {
     pub shortens: bool,
 }
 
+/// sarama allocates memory for each possible retry of each partition (`newPartitionProducer`).
+/// These last a quarter of an hour.
+const SARAMA_RETRIES_MAX: u32 = 10_000;
+
 fn row(place: Place, key: &'static str, value: fn(&Seen<'_>) -> Option<String>) -> Row {
     Row { rank: Rank::Usual, place, key, value, applies: |_| true, caveat: None, shortens: false }
 }
@@ -189,12 +193,20 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
                 2,
             )
         })]),
-        JavaClient => Rows(vec![row(Consumer, "client", |it| {
-            when(it.consumers().any(|config| !config.client.is_java()), "java")
-        })]),
+        JavaClient => Rows(vec![
+            row(Consumer, "client", |it| {
+                when(it.consumers().any(|config| !config.client.is_java()), "java")
+            }),
+            row(Producer, "client", |it| when(it.producer()?.reuses_sequences(), "java")),
+        ]),
         LongerRequestTimeout => Rows(vec![
             row(Producer, "request.timeout.ms", |it| {
                 above(it.slowest_response(), it.producer()?.request_timeout)
+            })
+            .but("slow-failure"),
+            row(Producer, "produce.timeout.ms", |it| {
+                let own = it.producer().filter(|config| !config.produce_timeout.is_zero())?;
+                above(it.slowest_response(), own.produce_timeout)
             })
             .but("slow-failure"),
             row(Consumer, "request.timeout.ms", |it| {
@@ -257,8 +269,12 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
             .but("one-in-flight"),
         ]),
         MoreRetries => Rows(vec![
-            row(Producer, "retries", |it| when(it.producer()?.retries < i32::MAX as u32, i32::MAX))
-                .but("retry-repeats"),
+            row(Producer, "retries", |it| {
+                let has_sarama = it.variant.producers().any(|(.., it)| it.client.name == "sarama");
+                let most = if has_sarama { SARAMA_RETRIES_MAX } else { i32::MAX as u32 };
+                when(it.producer()?.retries < most, most)
+            })
+            .but("retry-repeats"),
         ]),
         LongerDeliveryTimeout => Rows(vec![
             row(Producer, "delivery.timeout.ms", |it| {
@@ -341,6 +357,12 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
         ShorterRequestTimeout => Rows(vec![
             shorter(Producer, "request.timeout.ms", |it| {
                 below(it.short_request_timeout_seconds(), it.producer()?.request_timeout)
+            })
+            .but("slow-broker"),
+            // franz-go waits for the sum of both.
+            shorter(Producer, "produce.timeout.ms", |it| {
+                let own = it.producer().filter(|it| it.produce_deadline() > it.request_timeout)?;
+                below(it.short_request_timeout_seconds(), own.produce_timeout)
             })
             .but("slow-broker"),
             shorter(Consumer, "request.timeout.ms", |it| {

@@ -185,7 +185,7 @@ pub(super) fn candidate_kinds(timeline: &WhatHappened, is_wait: bool) -> Vec<Can
             Limit::PollInterval | Limit::RebalanceTimeout if is_wait => &[SmallerPolls],
             Limit::RecordLock if is_wait => &[ShorterShareRecordLockDuration],
             _ if is_wait => &[],
-            Limit::RequestTimeout => &[LongerRequestTimeout],
+            Limit::RequestTimeout | Limit::ProduceTimeout => &[LongerRequestTimeout],
             Limit::DeliveryTimeout => &[LongerDeliveryTimeout],
             Limit::Retries => &[MoreRetries],
             Limit::MaxBlock => &[LongerMaxBlock],
