@@ -166,6 +166,8 @@ pub(super) struct Diagnostics {
     pub directory: Option<PathBuf>,
     /// The keys that were suggested for unknown ones, each with the place of its table.
     pub misspelt: Vec<(Range<usize>, &'static str)>,
+    /// Faultline wrote the text, so its user may not have chosen its settings.
+    pub is_of_stored_run: bool,
     /// Remarks for the user that are not errors.
     pub notes: Vec<String>,
 }

@@ -145,7 +145,8 @@ pub fn label_has(label: &str, wanted: &str) -> bool {
 /// # Errors
 /// The text is not TOML, or is not a valid scenario. The error lists all mistakes.
 pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    parse_from(Origin { name, file, may_open_files: true }, text)
+    let is_stored = saved::is_from_search(text);
+    parse_from(Origin { name, file, may_open_files: true, is_stored }, text)
 }
 
 /// Where the text of a scenario comes from.
@@ -155,6 +156,8 @@ struct Origin<'a> {
     file: &'a str,
     /// Whether the reader may look at the paths that the text names.
     may_open_files: bool,
+    /// A report has kept the text, or a search has written it.
+    is_stored: bool,
 }
 
 fn parse_from(origin: Origin<'_>, text: &str) -> Result<Scenario, ScenarioError> {
@@ -195,9 +198,10 @@ fn read(
     root: &Section<'_>,
     pins: &[(String, String)],
 ) -> Result<Scenario, ScenarioError> {
-    let Origin { name, file, may_open_files } = origin;
+    let Origin { name, file, may_open_files, is_stored } = origin;
     let mut diagnostics =
         if may_open_files { Diagnostics::of_file(Path::new(file)) } else { Diagnostics::default() };
+    diagnostics.is_of_stored_run = is_stored;
     limits::check_counts(root, &mut diagnostics);
     if !diagnostics.is_empty() {
         return Err(diagnostics.into_error(file, root.file()));

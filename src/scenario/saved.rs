@@ -11,6 +11,26 @@ use crate::escape::file_name;
 use crate::secret::commands_of;
 use crate::{Origin, Scenario, ScenarioError, load, parse_from, render};
 
+/// It ends the note on a stored setting that the real client library refuses.
+pub(crate) const RUNS_AS_STORED: &str = "This saved failure still runs with that setting.";
+
+/// The comments with which a search says where a failure came from.
+const COMMENTS_OF_SEARCHES: [&str; 3] =
+    ["# As drawn from seed ", "# Shrunk from ", "# Generated from seed "];
+
+pub(crate) fn is_from_search(text: &str) -> bool {
+    let mut header = text.lines().take_while(|line| line.is_empty() || line.starts_with('#'));
+    header.any(|line| COMMENTS_OF_SEARCHES.iter().any(|start| line.starts_with(start)))
+}
+
+impl Scenario {
+    /// Whether it has a setting that a real client library refuses, and that `earlier` lacks.
+    pub fn is_refused_beyond(&self, earlier: &Scenario) -> bool {
+        let mut refusals = self.notes.iter().filter(|note| note.ends_with(RUNS_AS_STORED));
+        refusals.any(|note| !earlier.notes.contains(note))
+    }
+}
+
 /// A scenario that needs no other file, except a user's program. It has no secret.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SavedScenario {
@@ -62,7 +82,8 @@ impl SavedScenario {
     /// This version rejects the text.
     pub fn parse(&self) -> Result<Scenario, ScenarioError> {
         let name = file_name(&self.name);
-        let origin = Origin { name: &name, file: &self.file, may_open_files: false };
+        let origin =
+            Origin { name: &name, file: &self.file, may_open_files: false, is_stored: true };
         let mut scenario = parse_from(origin, &self.text)?;
         scenario.notes.retain(|note| !self.notes.contains(note));
         scenario.notes.extend_from_slice(&self.notes);

@@ -145,6 +145,10 @@ fn scenarios_with(subject: &str, n: u64) -> Vec<String> {
         "`clients` of a workload" | "`workers`" | "`queue`" | "`window`" => {
             scenario("", &format!("{MEMBER}{key} = {n}"))
         }
+        "`group.share.heartbeat.interval.ms`" => {
+            let highest = "'group.share.max.heartbeat.interval.ms' = 40000";
+            scenario(&format!("cluster.config = {{ '{key}' = {n}, {highest} }}"), "")
+        }
         _ if key.contains('.') => {
             let transactional = "config.'transactional.id' = 'job'";
             scenario(&format!("cluster.config.'{key}' = {n}"), transactional)

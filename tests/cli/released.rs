@@ -96,6 +96,18 @@ fn the_scenario_still_loses_records() {
 }
 
 #[test]
+fn a_found_failure_runs_with_a_setting_that_its_library_refuses() {
+    let released = Released::new();
+    let line = "run found/groups-34.toml --no-experiments --seeds 1";
+    let (code, stdout, stderr) = released.run(line);
+    let text = Vec::from_iter((stdout + &stderr).split_whitespace()).join(" ");
+    assert!(code != 2 && text.contains("This saved failure still runs"), "{code}: {text}");
+
+    released.edit("found/groups-34.toml", "# As drawn from seed", "# Copied from seed");
+    released.says(line, 2, &["refuses"]);
+}
+
+#[test]
 fn the_history_is_checked() {
     let result = Released::new().json("check run/history.jsonl --expect lost=0", 1);
     assert_eq!(result["anomalies"]["lost-write"].as_array().unwrap().len(), 19, "{result}");

@@ -230,9 +230,11 @@ impl Metadata {
         self.need_update = true;
     }
 
-    /// Whether a refresh is under way.
-    pub fn is_refreshing(&self) -> bool {
-        self.in_progress
+    /// Asks for a refresh unless one has succeeded after `since`. Returns whether one has.
+    pub fn ensure_newer_than(&mut self, since: Time) -> bool {
+        let is_newer = self.last_success.is_some_and(|at| at > since);
+        self.need_update |= !is_newer;
+        is_newer
     }
 
     /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader

@@ -240,6 +240,11 @@ impl ProducerConfig {
             }
         }
 
+        // kafkajs locks a broker for each such request, whatever `maxInFlightRequests` says.
+        if self.reuses_sequences() {
+            self.max_in_flight_requests_per_connection = 1;
+        }
+
         self.settle_idempotence(&is_set)?;
         let client = self.client;
         for (key, value) in client.defaults("not-idempotent") {

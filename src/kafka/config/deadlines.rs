@@ -63,9 +63,17 @@ impl ProducerConfig {
 }
 
 impl ConsumerConfig {
+    /// kafka-go takes a `MaxWait` of zero for its default (`NewReader`).
+    fn effective_fetch_wait(&self) -> Duration {
+        if self.client.deadlines == Deadlines::Shared && self.fetch_max_wait.is_zero() {
+            return self.client.consumer().fetch_max_wait;
+        }
+        self.fetch_max_wait
+    }
+
     /// How long the broker may hold a fetch that has too few records.
     pub fn fetch_wait_at_broker(&self) -> Duration {
-        let wait = self.fetch_max_wait;
+        let wait = self.effective_fetch_wait();
         match self.client.deadlines {
             // `adjustDeadlineForRTT` in kafka-go
             Deadlines::Shared if wait <= FETCH_RESPONSE_TIME => wait * 3 / 4,
@@ -84,7 +92,7 @@ impl ConsumerConfig {
             Deadlines::AddedToFetch | Deadlines::AddedToAll => {
                 self.fetch_max_wait + self.request_timeout
             }
-            Deadlines::Shared => self.fetch_max_wait,
+            Deadlines::Shared => self.effective_fetch_wait(),
         }
     }
 

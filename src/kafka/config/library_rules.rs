@@ -282,7 +282,7 @@ impl ClientSettings {
         let lacks_most = has_own_name(LEAST) && !is_set("max.partition.fetch.bytes");
         if self.library.name == "kafka-go" && lacks_most && self.number(LEAST) > Some(0) {
             let message = "kafka-go accepts `MinBytes` only together with `MaxBytes`".to_owned();
-            return Err(ConfigError::Conflict { keys: vec![LEAST], message });
+            return Err(ConfigError::Refused { keys: vec![LEAST], message });
         }
 
         let mut needs = self.needs().filter(|need| has_own_name(need.key));
@@ -298,7 +298,7 @@ impl ClientSettings {
             self.spelled(unmet.key),
             Vec::from_iter(others).join("` and `")
         );
-        Err(ConfigError::Conflict { keys: vec![unmet.key], message })
+        Err(ConfigError::Refused { keys: vec![unmet.key], message })
     }
 
     /// The value nearest to `wanted` that the library accepts without a lower value of another key.
@@ -415,15 +415,21 @@ impl ClientSettings {
     }
 
     fn out_of_range(&self, clients: Clients, key: &'static str, nearest: i64) -> ConfigError {
-        let is_idempotent = clients == Clients::IdempotentProducers;
-        let message = format!(
-            "{} refuses `{}`{}. The nearest value that it accepts is `{}`",
-            self.library.name,
-            self.spelled(key),
-            if is_idempotent { " with idempotence" } else { "" },
-            self.library.spell(key, &nearest.to_string()),
-        );
-        ConfigError::Conflict { keys: vec![key], message }
+        let refusal = format!("{} refuses `{}`", self.library.name, self.spelled(key));
+        let nearest = self.library.spell(key, &nearest.to_string());
+        let message = match (clients, self.needs().find(|need| need.key == key)) {
+            (Clients::IdempotentProducers, Some(Need { other: (other, value), .. })) => format!(
+                "{refusal} with idempotence. Remove it, or set `{}`",
+                self.library.spell(other, value)
+            ),
+            (Clients::IdempotentProducers, None) => {
+                format!(
+                    "{refusal} with idempotence. The nearest value that it accepts is `{nearest}`"
+                )
+            }
+            _ => format!("{refusal}. The nearest value that it accepts is `{nearest}`"),
+        };
+        ConfigError::Refused { keys: vec![key], message }
     }
 
     fn out_of_order(&self, order: &Order) -> ConfigError {
@@ -435,7 +441,7 @@ impl ClientSettings {
             if order.may_be_equal { "at least" } else { "more than" },
             lower.join("` plus `"),
         );
-        ConfigError::Conflict { keys: [&[order.higher], order.lower].concat(), message }
+        ConfigError::Refused { keys: [&[order.higher], order.lower].concat(), message }
     }
 }
 

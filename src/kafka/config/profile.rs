@@ -103,12 +103,13 @@ behaviours! {
         Always = "always", "continue";
         BetweenRecords = "between-records", "are sent only between two records";
     }
-    /// What a classic member does when its coordinator fails. Each reaction also follows a whole
-    /// session without a coordinator.
+    /// What a classic member does when its coordinator fails. Each reaction follows a whole
+    /// session without a coordinator at the latest.
     WithoutCoordinator {
         Continues = "continues", "keeps consuming";
         Waits = "waits", "waits";
         CommitsAndRejoins = "commits-and-rejoins", "waits, commits, and joins as a new member";
+        RejoinsAfterSession = "rejoins-after-session", "rejoins when its session is over";
         RejoinsAfterRetry = "rejoins-after-retry", "rejoins when a heartbeat fails twice";
         RejoinsIfMoved = "rejoins-if-moved", "rejoins if another broker has taken over";
         RejoinsAtOnce = "rejoins-at-once", "rejoins when a heartbeat fails, and as a new member if \

@@ -49,12 +49,15 @@ impl ClientProfile {
         own == "null" || own.is_empty() || is_switched_off || spelled == "MinBytes=1"
     }
 
-    /// The line that gives a client Java's `key` and `value`. It is `None` for a removal, and if
-    /// the application needs more than a setting.
+    /// The line that gives a client Java's `key` and `value`. It is `None` for a removal, if the
+    /// application needs more than a setting, and for a name that some language would have to
+    /// escape.
     pub fn source_line(&self, scope: Scope, key: &str, value: &str) -> Option<String> {
         let text = self.spell_for(scope, key, value);
         let (name, own) = text.split_once('=').expect("it has a value");
-        if self.is_removal(key, value) || OF_CALLS.contains(&name) {
+        let is_plain = |it: char| it.is_ascii_graphic() && !"\\\"'`".contains(it);
+        let needs_escapes = NAMES.contains(&key) && !own.chars().all(is_plain);
+        if self.is_removal(key, value) || OF_CALLS.contains(&name) || needs_escapes {
             return None;
         }
 
@@ -203,6 +206,15 @@ mod tests {
             let own =
                 library.source_line(Scope::Consumer, "partition.assignment.strategy", "roundrobin");
             assert_eq!(own.as_deref(), Some(line));
+        }
+    }
+
+    #[test]
+    fn a_name_gets_a_line_only_if_it_is_plain_in_every_language() {
+        let line = |id| ClientProfile::java().source_line(Scope::Producer, "transactional.id", id);
+        assert_eq!(line("job-1.a").as_deref(), Some("transactional.id=job-1.a"));
+        for id in ["a\nacks=0", "a\\b", "a\u{1b}", "\"a", "größe"] {
+            assert_eq!(line(id), None, "{id:?}");
         }
     }
 

@@ -27,7 +27,9 @@ pub(super) fn check_config(
         Err(ConfigError::Invalid { key, value, expected }) => {
             format!("Invalid value {value} for configuration {key}: it must be {expected}")
         }
-        Err(ConfigError::Conflict { message, .. }) => message,
+        Err(ConfigError::Conflict { message, .. } | ConfigError::Refused { message, .. }) => {
+            message
+        }
     };
     error(ErrorCode::InvalidConfig, message)
 }

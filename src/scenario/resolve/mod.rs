@@ -25,6 +25,7 @@ use crate::diagnostics::Diagnostics;
 use crate::draft::{BrokerDraft, Draft, Setting, TopicDraft, find_setting, report_config, to_map};
 use crate::expect::ExpectDraft;
 use crate::model::{Axis, Cluster, Fault, Topic, Variant};
+use crate::saved::RUNS_AS_STORED;
 use crate::vocabulary::{DEFECTS_AXIS, RELEASE_AXIS};
 use crate::{Workload, expression, limits, share};
 
@@ -200,7 +201,13 @@ fn report_conflict(
     otherwise: &Range<usize>,
     diagnostics: &mut Diagnostics,
 ) {
-    let keys = if let ConfigError::Conflict { keys, .. } = error { keys.as_slice() } else { &[] };
+    let keys = match error {
+        ConfigError::Refused { message, .. } if diagnostics.is_of_stored_run => {
+            return diagnostics.note_once(format!("{message}. {RUNS_AS_STORED}"));
+        }
+        ConfigError::Conflict { keys, .. } | ConfigError::Refused { keys, .. } => keys.as_slice(),
+        _ => &[],
+    };
     let span = keys
         .iter()
         .find_map(|key| origin(key, scope, settings, point))

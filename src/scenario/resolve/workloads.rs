@@ -81,7 +81,8 @@ fn producer(
     let was_idempotent = config.enable_idempotence;
     let earlier_timeout = config.delivery_timeout;
     let names = check_own_names(&settings, scope, || config.settings());
-    if let Err(error) = names.and_then(|()| config.settle(is_set)) {
+    let settled = config.settle(is_set);
+    if let Err(error) = names.and(settled) {
         report_conflict(&error, scope, &written.config, point, &written.span, diagnostics);
     }
     let has_yielded_idempotence = was_idempotent && !config.enable_idempotence;

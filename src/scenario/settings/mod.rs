@@ -76,7 +76,8 @@ const HARMLESS: &str = "node.id broker.id broker.id.generation.enable reserved.b
     *.compression.codec share.coordinator.threads group.streams.* debug log_level \
     log.connection.close statistics.interval.ms socket.keepalive.enable socket.nagle.disable \
     api.version.* broker.version.fallback broker.address.family \
-    enable.ssl.certificate.verification enable.partition.eof";
+    enable.ssl.certificate.verification enable.partition.eof \
+    leader.imbalance.per.broker.percentage";
 
 /// A key that Faultline does not know may be valid in a framework, and removing it would change the
 /// answer.
@@ -122,7 +123,9 @@ pub(crate) fn to_milliseconds(key: &str, value: String) -> (String, String) {
 /// mistake.
 pub(crate) fn may_ignore(key: &str, error: &ConfigError) -> bool {
     match error {
-        ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => false,
+        ConfigError::Invalid { .. }
+        | ConfigError::Conflict { .. }
+        | ConfigError::Refused { .. } => false,
         ConfigError::NotModelled { .. } => true,
         ConfigError::Unknown { .. } if is_among(HARMLESS, key) || is_among(ELSEWHERE, key) => true,
         ConfigError::Unknown { suggestion, belongs_to, .. } => {

@@ -66,6 +66,9 @@ impl<'a> File<'a> {
         let own_expectations = &self.variant().expect;
         let text = self.text_with(change, if must_pass { own_expectations } else { &[] })?;
         let scenario = faultline_scenario::parse(&self.own.name, &self.own.file, &text).ok()?;
+        if scenario.is_refused_beyond(&self.own) {
+            return None;
+        }
         let mut scenario = scenario.with_secrets(&self.own.secrets());
 
         let changes_faults = change.procedure.is_some() || !change.alterations.is_empty();

@@ -58,9 +58,10 @@ pub(crate) fn line(owner: &Owner, edit: &Edit) -> Option<String> {
     let of_brokers = canonical_name(Scope::Broker, key);
     let named = |kind: &str, name: &str| format!("{kind} --entity-name {}", shell_word(name));
     match owner {
+        // This tool takes a regular expression, in which a dot would match other topics too.
         Owner::Topic { name } if key == "partitions" => Some(format!(
             "kafka-topics.sh {SOURCE} --alter --topic {} --partitions {value}",
-            shell_word(name)
+            shell_word(&name.replace('.', "\\."))
         )),
         _ if !edit.is_property() => None,
         Owner::Topic { name } => Some(alter(SOURCE, &named("topics", name), key, value)),

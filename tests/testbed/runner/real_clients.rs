@@ -82,6 +82,24 @@ fn a_profile_still_agrees_with_its_library_in_the_recorded_situations() {
 }
 
 #[test]
+fn a_profile_follows_its_library_in_the_corners_of_its_source() {
+    let cases: [(&str, &str, RangeInclusive<u64>); 4] = [
+        ("kafkajs-several-in-flight", "sent", 2_000..=2_000),
+        ("kafkajs-starts-without-leader", "failed", 1..=20),
+        ("kafka-go-rejoins-after-growth", "unprocessed", 0..=0),
+        ("kafka-go-zero-wait", "unprocessed", 0..=0),
+    ];
+    for (name, metric, expected) in cases {
+        let scenario = load(Path::new(&format!("tests/fixtures/clients/cases/{name}.toml")));
+        let scenario = scenario.unwrap();
+        for seed in SEEDS {
+            let value = play(&scenario, seed).metric(metric);
+            assert!(expected.contains(&value), "{name}, seed {seed}: {metric} is {value}");
+        }
+    }
+}
+
+#[test]
 fn a_written_case_has_the_result_of_the_real_library() {
     let cases: [(&str, &str, RangeInclusive<u64>); 8] = [
         ("kafka-go-new-partition", "unprocessed", 20..=30),

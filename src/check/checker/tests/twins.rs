@@ -77,7 +77,7 @@ fn these_kinds_of_event_suspend_a_promise() {
         StaleResponse, Rejection, KnownDefect}";
     assert_eq!(format!("{kinds:?}"), listed);
     let own = Cause::ALL.iter().filter(|cause| cause.event().is_some() && cause.page().is_none());
-    assert_eq!(own.count(), 33, "a new cause within a kind widens that kind");
+    assert_eq!(own.count(), 34, "a new cause within a kind widens that kind");
 }
 
 #[test]

@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::vec;
 
 use bytes::Bytes;
-use faultline_config::{Commits, ConsumerConfig, OffsetReset, Stores, Trait};
+use faultline_config::{Commits, ConsumerConfig, Deadlines, OffsetReset, Stores, Trait};
 use faultline_protocol::detail::PositionStep;
-use faultline_protocol::observe::LimitEvent;
+use faultline_protocol::observe::{Limit, LimitEvent};
 use faultline_protocol::reasons::Awaited;
 use faultline_protocol::rpc::{Completion, LinkState, PeerId, RpcClient, RpcConfig, idle_limit};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, Placement, TopicAndIndex, TopicPartition};
@@ -360,8 +360,14 @@ impl Consumer {
     /// The timeouts of its requests to leaders since the last call. Those of its group are among
     /// the notices.
     pub fn take_limits(&mut self) -> Vec<LimitEvent> {
-        let named =
-            |event| with_own_setting(event, self.config.client, self.config.request_timeout);
+        let config = &self.config;
+        let named = |event: LimitEvent| {
+            // The deadline of kafka-go's fetch does not follow from its request timeout.
+            let of_fetch = Limit::RequestTimeout.after(config.fetch_deadline());
+            let is_of_fetch = config.client.deadlines == Deadlines::Shared
+                && (event.limit, event.value) == (of_fetch.limit, of_fetch.value);
+            with_own_setting(event, config.client, config.request_timeout).filter(|_| !is_of_fetch)
+        };
         self.rpc.take_timeouts().filter_map(named).collect()
     }
 

@@ -66,6 +66,7 @@ enum Rebalance {
     /// SyncGroup is still to be sent. The leader first needs the partition counts of all members'
     /// topics.
     Joined {
+        at: Time,
         assignor: Assignor,
         /// Only the leader receives the members.
         members: Vec<JoinGroupResponseMember>,
@@ -104,6 +105,7 @@ impl Heartbeat {
         self.answered_at = now;
         self.is_cut_off = false;
         self.failures = 0;
+        self.last_commit = None;
     }
 }
 
@@ -426,11 +428,6 @@ impl ClassicMembership {
         self.state = State::PreparingRebalance(step.now);
         self.joined_topics = topics.to_vec();
 
-        // Only this look-up tells a member that does not watch its topics of their new partitions.
-        if !config.watches_partitions {
-            step.metadata.request_update();
-        }
-
         let timeout = config.join_deadline();
         let call = self.member.call(MembershipRequest::Join);
         cx.network.send_with_timeout(
@@ -510,6 +507,7 @@ impl ClassicMembership {
         };
         let members = if is_leader { response.members } else { Vec::new() };
         self.rebalance = Some(Rebalance::Joined {
+            at: now,
             assignor,
             members,
             skips_assignment: response.skip_assignment,
@@ -519,7 +517,8 @@ impl ClassicMembership {
     /// Sends SyncGroup after a join. The leader first waits for the metadata of all members'
     /// topics.
     fn maybe_sync(&mut self, step: &mut GroupStep<'_>, cx: &mut Context, coordinator: PeerId) {
-        let Some(Rebalance::Joined { assignor, ref members, skips_assignment }) = self.rebalance
+        let Some(Rebalance::Joined { at, assignor, ref members, skips_assignment }) =
+            self.rebalance
         else {
             return;
         };
@@ -543,8 +542,11 @@ impl ClassicMembership {
             }
             return;
         }
-        if !cx.config.watches_partitions && !subscribers.is_empty() && step.metadata.is_refreshing()
-        {
+
+        // Only this look-up tells a leader that does not watch its topics of their new partitions
+        // (`assignTopicPartitions` in kafka-go).
+        let looks_up = !cx.config.watches_partitions && !subscribers.is_empty();
+        if looks_up && !step.metadata.ensure_newer_than(at) {
             return;
         }
 
@@ -664,7 +666,7 @@ impl ClassicMembership {
         commits: &mut CommitRequestManager,
     ) {
         if self.heartbeat.last_commit.is_none() {
-            self.heartbeat.last_commit = commits.auto_commit(step, cx, self, None);
+            self.heartbeat.last_commit = commits.repeat_automatic(step, cx, self);
         }
         if !self.heartbeat.last_commit.is_some_and(|id| commits.is_pending(id)) {
             self.reset();
@@ -680,7 +682,7 @@ impl ClassicMembership {
         let is_fatal = match cx.config.client.without_coordinator {
             RejoinsAtOnce => true,
             RejoinsAfterRetry => self.heartbeat.failures > 1,
-            Continues | Waits | CommitsAndRejoins | RejoinsIfMoved => false,
+            Continues | Waits | CommitsAndRejoins | RejoinsAfterSession | RejoinsIfMoved => false,
         };
         if is_fatal {
             self.end_generation(now, cx);

@@ -127,6 +127,8 @@ pub(crate) struct CommitRequestManager {
     results: Vec<CommitResult>,
     /// The stored offsets that are committed or on their way. They are not committed again.
     sent: BTreeMap<TopicPartition, Offset>,
+    /// The last automatic commit, until it succeeds.
+    unconfirmed: Option<(CommitId, Offsets)>,
 }
 
 impl CommitRequestManager {
@@ -139,6 +141,7 @@ impl CommitRequestManager {
             before_revocation: None,
             results: Vec::new(),
             sent: BTreeMap::new(),
+            unconfirmed: None,
         }
     }
 
@@ -156,6 +159,7 @@ impl CommitRequestManager {
 
     pub fn on_assignment(&mut self, now: Time, config: &ConsumerConfig) {
         self.sent.clear();
+        self.unconfirmed = None;
         self.auto_commit_at = now + config.auto_commit_interval;
     }
 
@@ -183,6 +187,10 @@ impl CommitRequestManager {
         let began_at = self.overdue_since.take().unwrap_or(step.now);
         let id = CommitId(self.next_id);
         self.next_id += 1;
+        if is_automatic && cx.config.client.is(Trait::OverlapsCommits) {
+            self.unconfirmed = Some((id, offsets.clone()));
+        }
+
         let commit = PendingCommit {
             id,
             offsets,
@@ -222,6 +230,17 @@ impl CommitRequestManager {
             }
         };
         self.commit(step, cx, membership, offsets, true, retry_until)
+    }
+
+    /// Sends the offsets of the last automatic commit again, unless that has succeeded.
+    pub fn repeat_automatic(
+        &mut self,
+        step: &mut GroupStep<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+    ) -> Option<CommitId> {
+        let (_, offsets) = self.unconfirmed.take()?;
+        self.commit(step, cx, membership, offsets, true, None)
     }
 
     /// Like [`Self::auto_commit`], but a deleted topic ends the retries, so that it does not delay
@@ -409,6 +428,8 @@ impl CommitRequestManager {
             for (partition, ..) in &offsets {
                 self.sent.remove(partition);
             }
+        } else {
+            self.unconfirmed.take_if(|(last, _)| *last == id);
         }
 
         let offsets =

@@ -123,7 +123,7 @@ impl Context {
         use WithoutCoordinator::*;
         match self.config.client.without_coordinator {
             Continues | Waits | CommitsAndRejoins => true,
-            RejoinsAfterRetry | RejoinsIfMoved | RejoinsAtOnce => false,
+            RejoinsAfterSession | RejoinsAfterRetry | RejoinsIfMoved | RejoinsAtOnce => false,
         }
     }
 

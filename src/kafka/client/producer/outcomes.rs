@@ -53,6 +53,11 @@ impl Producer {
         match reply {
             Ok(response) => self.on_produced(now, batches, &response),
             Err(error) => {
+                // The client has seen this failure, so it opens a new connection.
+                if let Some(first) = batches.first() {
+                    self.unwatched.remove(&first.leader);
+                }
+
                 let code = match error {
                     RpcError::TimedOut { .. } => ErrorCode::RequestTimedOut,
                     RpcError::Disconnected { .. } => ErrorCode::NetworkException,

@@ -50,8 +50,7 @@ impl Producer {
             }
         }
         self.candidates = candidates;
-        let counts_waits = self.config.client.retry_counts == RetryCounts::EveryFailure
-            && !self.connects_in_attempt();
+        let counts_waits = self.config.client.retry_counts == RetryCounts::EveryFailure;
         if has_sent || !counts_waits {
             return has_sent;
         }
@@ -76,12 +75,15 @@ impl Producer {
     /// Uses up a retry of each due batch that has no leader, or no connection to it. Returns
     /// whether one has failed.
     fn fail_unreachable(&mut self, now: Time) -> bool {
+        let needs_connection = !self.connects_in_attempt();
         let error = |topic: &TopicName, partition| {
             let Some(leader) = self.metadata.leader(topic, partition).leader else {
                 return Some(ErrorCode::LeaderNotAvailable);
             };
             match self.rpc.link_state(self.metadata.peer(leader)?) {
-                LinkState::Down { retry_at } if retry_at > now => Some(ErrorCode::NetworkException),
+                LinkState::Down { retry_at } if needs_connection && retry_at > now => {
+                    Some(ErrorCode::NetworkException)
+                }
                 LinkState::Down { .. } | LinkState::Connecting | LinkState::Ready => None,
             }
         };

@@ -69,6 +69,9 @@ pub enum ConfigError {
     /// Each value is valid by itself, but their combination is not.
     #[error("{message}")]
     Conflict { keys: Vec<&'static str>, message: String },
+    /// The model can run these settings, but the real client library does not start with them.
+    #[error("{message}")]
+    Refused { keys: Vec<&'static str>, message: String },
 }
 
 impl ConfigError {
@@ -89,7 +92,9 @@ impl ConfigError {
                 Some(format!("`{key}` is a {first} configuration: set it in {place}"))
             }
             ConfigError::NotModelled { key, .. } => alternative_to(key),
-            ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => None,
+            ConfigError::Invalid { .. }
+            | ConfigError::Conflict { .. }
+            | ConfigError::Refused { .. } => None,
         }
     }
 }

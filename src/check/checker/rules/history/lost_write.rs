@@ -325,6 +325,15 @@ pub fn never_appended(
     record.sends.iter().find_map(|send| {
         let producer = state.settings.clients.get(&send.client)?;
         if producer.reuses_sequences {
+            // The leader answers a duplicate with the offset of the batch that had its sequence.
+            let has_namesake = log.records.iter().any(|(other, record)| {
+                record.sends.iter().any(|own| own.client == send.client)
+                    && !log.copies(*other, offset).is_empty()
+            });
+            if !has_namesake {
+                return None;
+            }
+
             let search =
                 state.exemptions.search(date, Order, Subject::Sequences(log.id, Some(send.client)));
             return search.since(EventId::FIRST).by(Cause::SequenceReused).find();
