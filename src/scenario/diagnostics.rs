@@ -28,11 +28,14 @@ pub struct Diagnostic {
     /// The place, in bytes of the file.
     #[serde(skip)]
     span: Option<Range<usize>>,
+    /// A client takes the setting, but its real library would not start with that value.
+    #[serde(skip)]
+    pub(super) is_refusal: bool,
 }
 
 impl Diagnostic {
     fn new(span: Option<Range<usize>>, message: String) -> Diagnostic {
-        Diagnostic { line: 0, column: 0, message, help: None, label: None, span }
+        Diagnostic { line: 0, column: 0, message, help: None, label: None, span, is_refusal: false }
     }
 
     pub(super) fn label(&mut self, label: impl Into<String>) -> &mut Diagnostic {

@@ -128,6 +128,10 @@ pub(crate) fn with_settings(
                 scenario.notes.extend(notes);
                 return Ok((text, scenario));
             }
+            // Another meaning would leave out a client that the user has meant.
+            Err(error) if error.diagnostics.iter().all(|it| it.is_refusal) => {
+                return Err(Refusal::Text(error));
+            }
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }

@@ -445,7 +445,8 @@ impl Writes {
     /// 1. A send to partition 0 fails, so that partition is in doubt, and its wait continues.
     /// 2. Partition 1 acknowledges a record. The producer may only be writing there now, so this
     ///    suspends the wait of partition 0.
-    /// 3. Partition 0 soon gets another send, which fails too. [`Partition::resume`] joins both waits.
+    /// 3. Partition 0 soon gets another send, which fails too. [`Partition::resume`] joins both
+    ///    waits.
     ///
     /// If partition 1 was in doubt too, the trouble may be over, and no wait stays suspended.
     fn end_failures_beside(&mut self, cause: Cause, acknowledged: usize) {
@@ -594,7 +595,7 @@ impl Partition {
         Outage { partition: self.name, producer: machine, from, until: now }
     }
 
-    /// Continues the suspended wait, if the send that began to wait at `sent_at` came soon after it.
+    /// Continues the suspended wait, if the send at `sent_at` came soon after it.
     fn resume(&mut self, sent_at: Time) {
         let Some(Range { start: from, end }) = self.suspended.take() else { return };
         if sent_at <= end.at + FAILS_AGAIN_WITHIN

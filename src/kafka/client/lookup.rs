@@ -107,10 +107,7 @@ impl Lookup {
             return None;
         }
 
-        let is_down = |peer| matches!(rpc.link_state(peer), LinkState::Down { .. });
-        if self.has_connected && self.asked.is_some_and(is_down) {
-            self.end(false);
-        }
+        self.note_disconnects(rpc);
         if self.asked.is_none() {
             let best = self.best(now, nodes, rpc);
             self.asked = best.get(draw.checked_rem(best.len())?).copied();
@@ -127,6 +124,15 @@ impl Lookup {
         };
         self.has_connected = !matches!(choice, NodeChoice::Blocked { .. });
         Some(choice)
+    }
+
+    /// Gives the broker up if the connection to it has failed. A request for that broker's own
+    /// partitions may open another one at once.
+    pub fn note_disconnects<T>(&mut self, rpc: &RpcClient<T>) {
+        let is_down = |peer| matches!(rpc.link_state(peer), LinkState::Down { .. });
+        if self.has_connected && self.asked.is_some_and(is_down) {
+            self.end(false);
+        }
     }
 
     pub fn end(&mut self, has_response: bool) {

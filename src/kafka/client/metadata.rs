@@ -294,6 +294,9 @@ impl Metadata {
             return;
         }
         self.disconnects_seen = rpc.disconnects();
+        if !self.in_progress {
+            self.lookup.note_disconnects(rpc);
+        }
         if !self.in_progress && self.update_at().is_some_and(|at| at <= now) {
             self.on_failure(now);
         }

@@ -141,14 +141,14 @@ behaviours! {
             application works";
         ConnectsInAttempt = "connects-in-attempt", "gives a batch to its leader before there is a \
             connection";
-        SendsEachAlone = "sends-each-alone", "retries each send by itself, and gives each attempt a \
-            new sequence";
+        SendsEachAlone = "sends-each-alone", "retries each send by itself, and gives each attempt \
+            a new sequence";
         SurvivesTimeouts = "survives-timeouts", "keeps its connection and its metadata after a \
             request has timed out";
         OverlapsCommits = "overlaps-commits", "commits in the background while another commit is \
             under way";
-        RefreshesEagerly = "refreshes-eagerly", "asks for metadata when it loses its coordinator, and \
-            for as long as it connects to a leader";
+        RefreshesEagerly = "refreshes-eagerly", "asks for metadata when it loses its coordinator, \
+            and for as long as it connects to a leader";
         FitsTransaction = "fits-transaction", "with transactions, takes its request and delivery \
             timeouts from transaction.timeout.ms, and rejects longer ones";
         ReturnsAborted = "returns-aborted", "returns aborted records even with read_committed";

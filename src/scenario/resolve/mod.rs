@@ -212,7 +212,11 @@ fn report_conflict(
         .iter()
         .find_map(|key| origin(key, scope, settings, point))
         .unwrap_or_else(|| otherwise.clone());
-    report_config(error, &span, &span, diagnostics);
+    if let ConfigError::Refused { message, .. } = error {
+        diagnostics.add(&span, message).is_refusal = true;
+    } else {
+        report_config(error, &span, &span, diagnostics);
+    }
 }
 
 /// Returns the place of the setting or the axis that gives `key` its value.

@@ -31,6 +31,7 @@ const WORDS: &[(&str, &str, &str)] = &[
 /// The keys in which a profile differs on purpose from what its library prints, and why.
 const DIFFERENT: &[(&str, &str, &str)] = &[
     ("librdkafka", "max.poll.records", "poll() returns one record. The key is for share consumers"),
+    ("librdkafka", "group.remote.assignor", "it prints no text that is null, as this one is"),
     ("aiokafka", "max.poll.records", "`async for` returns one record"),
     ("aiokafka", "transaction.timeout.ms", "the default applies only with a transactional id"),
     ("sarama", "batch.size", "without Flush.Bytes, MaxMessageBytes limits a batch"),
@@ -163,4 +164,20 @@ fn idempotence_changes_the_same_defaults_as_in_the_library() {
             assert_eq!(config, expected, "{library:?} {key}");
         }
     }
+}
+
+#[test]
+fn a_value_that_one_library_refuses_is_not_set_for_the_other_clients_alone() {
+    let text = "topic = [{ name = 'orders' }]
+        workload = [
+          { kind = 'produce', topic = 'orders', records = 1 },
+          { kind = 'consume', topic = 'orders', group = 'billing', client = 'kafka-python 2.0' },
+        ]";
+    let scenario = faultline_scenario::parse("a", "a.toml", text).unwrap();
+    let set = |setting: &str| {
+        faultline_scenario::with_overrides(&scenario, text, &[setting.to_owned()]).map(drop)
+    };
+
+    assert!(set("request.timeout.ms=7000").unwrap_err().contains("kafka-python 2.0 refuses"));
+    assert_eq!(set("producer.request.timeout.ms=7000"), Ok(()));
 }

@@ -22,6 +22,7 @@ use crate::by_topic::topic_entry;
 use crate::metadata::LeaderAndEpoch;
 use crate::records::{Aborted, FetchedRecords};
 use crate::subscription::{AssignedPartition, ConsumerError, FetchPosition, FetchState};
+use crate::timeouts::Patience;
 
 /// Fetch v16 has topic ids and leader hints (KIP-951). v12 is the last version with topic names.
 const FETCH_VERSION: i16 = 16;
@@ -33,6 +34,7 @@ pub(super) struct Source {
     session: FetchSessionHandler<FetchKey, FetchedPartition>,
     /// A fetch is in flight. Each broker has at most one.
     is_fetching: bool,
+    patience: Patience,
 }
 
 /// A partition in a fetch.
@@ -259,12 +261,13 @@ impl Consumer {
         assignment_version: u64,
         result: Result<Reply, RpcError>,
     ) {
+        let source = self.sources.get_mut(&node).expect("a source is never removed");
+        let keeps_leader = source.patience.endures(self.config.client, &result);
         let is_unanswered = result.is_err();
         let response = result.ok().and_then(|reply| reply.decode::<FetchRequest>().ok());
         let error =
             response.as_ref().and_then(|response| ErrorCode::try_from_code(response.error_code));
 
-        let source = self.sources.get_mut(&node).expect("a source is never removed");
         source.is_fetching = false;
         let has_lost_session = source.session.is_incremental()
             && matches!(
@@ -280,7 +283,9 @@ impl Consumer {
         }
 
         let (Some(response), None) = (response, error) else {
-            self.metadata.request_update();
+            if !keeps_leader {
+                self.metadata.request_update();
+            }
             for fetched in source.session.asked().values() {
                 let assigned = &mut self.partitions[fetched.index];
                 assigned.retry_at = now + self.config.retry_backoff;

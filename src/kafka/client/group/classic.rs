@@ -648,6 +648,9 @@ impl ClassicMembership {
         if !cx.watches_coordinator() {
             self.end_generation(now, cx);
         }
+        if reaction == WithoutCoordinator::RejoinsIfMoved {
+            self.join_at = now + OLD_COORDINATOR_RETRIES;
+        }
     }
 
     /// Whether the member was cut off, and will not return to its generation.

@@ -2,13 +2,14 @@
 //! `AbstractCoordinator.ensureCoordinatorReady`).
 
 use faultline_config::{ClientProfile, ConsumerConfig, GroupProtocol, Lookups, Trait};
-use faultline_protocol::rpc::{PeerId, Reply};
+use faultline_protocol::rpc::{PeerId, Reply, RpcError};
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_world::{HostPort, Time};
 use kafka_protocol::messages::{FindCoordinatorRequest, GroupId};
 
 use super::GroupNotice;
 use super::context::{GroupRequest, GroupStep, NetworkClient};
+use crate::timeouts::Patience;
 
 /// FindCoordinator v4 asks for several keys (KIP-699).
 const FIND_COORDINATOR_VERSION: i16 = 4;
@@ -25,6 +26,7 @@ pub(crate) struct CoordinatorRequestManager {
     is_in_flight: bool,
     retry_at: Time,
     attempts: u32,
+    patience: Patience,
 }
 
 impl CoordinatorRequestManager {
@@ -39,6 +41,7 @@ impl CoordinatorRequestManager {
             is_in_flight: false,
             retry_at: Time::ZERO,
             attempts: 0,
+            patience: Patience::default(),
         }
     }
 
@@ -52,6 +55,16 @@ impl CoordinatorRequestManager {
 
     pub fn mark_unknown(&mut self) {
         self.lost = self.coordinator.take().or(self.lost);
+    }
+
+    /// Gives the coordinator up if a request to it has got no response.
+    pub fn on_result(&mut self, result: &Result<Reply, RpcError>) {
+        let endures = self.patience.endures(self.library, result);
+        if !endures
+            && matches!(result, Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }))
+        {
+            self.mark_unknown();
+        }
     }
 
     /// Asks the known brokers in turn while the coordinator is unknown.

@@ -26,7 +26,7 @@ use faultline_config::{Commits, ConsumerConfig, GroupProtocol};
 use faultline_protocol::mark::KafkaMark;
 use faultline_protocol::observe::LimitEvent;
 use faultline_protocol::reasons::Awaited;
-use faultline_protocol::rpc::{Completion, RpcError};
+use faultline_protocol::rpc::Completion;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_world::{Event, HostPort, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -292,11 +292,9 @@ impl Group {
         cx.network.clear_wake();
 
         for Completion { tag, result, peer } in completions.drain(..) {
-            if let Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) = result
-                && cx.coordinator.peer() == Some(peer)
-                && !matches!(tag, GroupRequest::FindCoordinator)
+            if cx.coordinator.peer() == Some(peer) && !matches!(tag, GroupRequest::FindCoordinator)
             {
-                cx.coordinator.mark_unknown();
+                cx.coordinator.on_result(&result);
             }
 
             let reply = result.ok();

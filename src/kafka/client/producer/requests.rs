@@ -125,8 +125,11 @@ impl Producer {
         }
 
         // `rd_kafka_toppar_needs_query`
+        let has_lost_leader = self.rpc.link_state(peer) != LinkState::Ready
+            && self.used_peers.get(&leader) == Some(&peer);
         let is_connecting = self.rpc.link_state(peer) == LinkState::Connecting;
-        if is_connecting && self.config.client.is(Trait::RefreshesEagerly) {
+        if (has_lost_leader || is_connecting) && self.config.client.is(Trait::RefreshesEagerly) {
+            self.has_held_back = true;
             self.metadata.request_update();
         }
 

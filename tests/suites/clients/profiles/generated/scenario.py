@@ -62,6 +62,15 @@ def load_end_s(situation: Situation) -> int:
     return INCIDENT_UNTIL_S + situation.incident.length_s + AFTERMATH_S
 
 
+def duration_s(situation: Situation) -> int:
+    """A command is stopped 90 s after the duration, but a profile when it has finished. So slow members need more time."""
+    fault = situation.incident.fault
+    waits_305_s = situation.client.startswith("kafka-python 2.") and fault["do"] == "power-loss"
+    waits_600_s = situation.client == "sarama" and fault["do"] == "create-partitions"
+    is_slow = situation.is_group and (waits_305_s or waits_600_s)
+    return load_end_s(situation) + 1 + (300 if is_slow else 0)
+
+
 def records(situation: Situation) -> int:
     return (load_end_s(situation) - load_start_s(situation)) * RATE
 
@@ -69,7 +78,8 @@ def records(situation: Situation) -> int:
 def member(situation: Situation, name: str) -> Table:
     settings = {"work.ms": WORK_MS, **situation.settings}
     if settings.pop("static", False):
-        settings["group.instance.id"] = name
+        # Only machines with the same command count as one service.
+        settings["group.instance.id"] = "$(uname -n)"
     script = f"exec {driver(situation.client, 'consume', settings)}"
     return {**command(name, script, CLIENT_START_S), "processed": "processed {value}"}
 
@@ -100,7 +110,7 @@ def scenario(situation: Situation, workloads: list[Table], first_member: str) ->
 
     lines = [
         f"# {situation.client}: {situation}.",
-        f'duration = "{load_end_s(situation) + 1}s"',
+        f'duration = "{duration_s(situation)}s"',
         'cluster.config = { "offsets.topic.num.partitions" = 1 }',
     ]
     for name, tables in ("topic", topics), ("workload", workloads), ("fault", faults):
