@@ -87,6 +87,11 @@ fn a_skipped_record_is_expected_with_librdkafka_and_has_a_fix_in_its_words() {
 }
 
 #[test]
+fn no_change_in_the_committed_table_trades_order_for_lost_records() {
+    assert!(!read("reports/clients/README.md").contains("lost rises"));
+}
+
+#[test]
 fn the_page_has_the_profiles_and_each_incident_has_every_library() {
     assert!(
         read("docs/reference/clients.md").contains(&profiles()),

@@ -460,7 +460,7 @@ mode-no-reset-policy = no valid position
 
 mode-new-partition-unseen = new partition not seen yet
     .seen = No member owned the new partition {$partition} yet, with {$settings}.
-    .rule = A group learns of a new partition only when it refreshes its metadata.
+    .rule = A group learns of a new partition only when it refreshes its metadata. By default, kafka-go does that only in a rebalance.
     .fix = Shorten metadata.max.age.ms, or restart the members. kafka-go needs WatchPartitionChanges.
 
 ## Share groups

@@ -610,7 +610,7 @@ on-slow-links = On slow links ({$latency}){$is_on_copy ->
     [true] {" "}and a thinner load
    *[false] {""}
     }
-harmless-slow-links = {on-slow-links}, no record was harmed on {$tried ->
+harmless-slow-links = {on-slow-links}, no record was lost, repeated or skipped on {$tried ->
     [1] 1 seed
    *[other] {$tried} seeds
     }.

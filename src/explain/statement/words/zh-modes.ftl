@@ -379,7 +379,7 @@ mode-no-reset-policy = 没有有效的消费位置
 
 mode-new-partition-unseen = 尚未发现新分区
     .seen = 在 {$settings} 下，还没有成员持有新分区 {$partition}。
-    .rule = 消费组只有刷新元数据时才会发现新分区。
+    .rule = 消费组只有刷新元数据时才会发现新分区。kafka-go 默认只在再均衡时刷新。
     .fix = 缩短 metadata.max.age.ms，或重启成员。kafka-go 需要开启 WatchPartitionChanges。
 
 ## Share groups

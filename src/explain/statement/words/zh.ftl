@@ -607,7 +607,7 @@ on-slow-links = 在慢速链路（{$latency}）{$is_on_copy ->
     [true] 和较小的负载下
    *[false] 上
     }
-harmless-slow-links = {on-slow-links}，{$tried} 个种子都没有损害消息。
+harmless-slow-links = {on-slow-links}，{$tried} 个种子都没有丢失、重复或跳过消息。
 harmful-slow-links = {on-slow-links}，{harmful-seeds}
 also = 另外
 open = 未试

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, Heartbeats, WithoutCoordinator};
 use faultline_protocol::observe::Limit;
-use faultline_protocol::rpc::{Completion, PeerId, RpcClient};
+use faultline_protocol::rpc::{Completion, LinkState, PeerId, RpcClient};
 use faultline_protocol::wire::EncodeRequest;
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
@@ -204,6 +204,11 @@ impl NetworkClient {
         out: &mut Vec<Completion<GroupRequest>>,
     ) -> bool {
         self.rpc.on_event(step.now, event, step.net, out)
+    }
+
+    /// Whether the connection to `peer` is ready, and has no request in flight.
+    pub fn is_idle(&self, peer: PeerId) -> bool {
+        self.rpc.link_state(peer) == LinkState::Ready && self.rpc.in_flight(peer) == 0
     }
 
     /// Draws an index below `count`.

@@ -90,6 +90,14 @@ impl CoordinatorRequestManager {
                 step.metadata.request_update();
             }
         }
+        // kafka-python asks an idle connection before it opens another (`least_loaded_node`).
+        let is_idle =
+            |ahead: &usize| network.is_idle(nodes[(self.next_node + ahead) % nodes.len()]);
+        if self.library.lookups == Lookups::IdleFirst
+            && let Some(ahead) = (0..nodes.len()).find(is_idle)
+        {
+            self.next_node += ahead;
+        }
         let peer = nodes[self.next_node % nodes.len()];
 
         let request = FindCoordinatorRequest::default()

@@ -114,6 +114,12 @@ impl Search<'_, '_> {
         }
 
         let Some(kind) = self.kind_at_full_size(index, is_trade)? else { return Ok(()) };
+        // Fewer repeated or reordered records are not worth a lost one.
+        let begins_to_lose = costs.iter().any(|cost| cost.harm == Harm::Lost && cost.before == 0);
+        if kind == FixKind::Closest && begins_to_lose && !lead.harm.is_time() {
+            self.attempts[index].is_rejected = true;
+            return Ok(());
+        }
         if self.best.as_ref().is_some_and(|(_, best)| best.kind < kind) {
             return Ok(());
         }
