@@ -168,7 +168,8 @@ fn idempotence_changes_the_same_defaults_as_in_the_library() {
 
 #[test]
 fn a_value_that_one_library_refuses_is_not_set_for_the_other_clients_alone() {
-    let text = "topic = [{ name = 'orders' }]
+    let text = "# Nothing is lost.
+        topic = [{ name = 'orders', replication-factor = 3 }]
         workload = [
           { kind = 'produce', topic = 'orders', records = 1 },
           { kind = 'consume', topic = 'orders', group = 'billing', client = 'kafka-python 2.0' },
