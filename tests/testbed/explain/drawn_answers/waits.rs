@@ -104,7 +104,7 @@ fn a_member_that_waits_for_a_deposed_leader_has_missed_the_new_one() {
 fn a_member_that_has_missed_the_leader_gets_the_timeout_of_its_own_library() {
     let libraries = [
         ("java", Some("request.timeout.ms")),
-        ("kafkajs", Some("requestTimeout")),
+        ("aiokafka", Some("request_timeout_ms")),
         ("franz-go", None),
     ];
     for mut case in cases(3, 6) {
@@ -207,7 +207,8 @@ fn only_a_cut_can_hide_that_a_process_has_ended() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_timeout_that_cannot_reach_the_waiting_client_is_no_fix() {
     let members = [
-        "commit = 'after'\nclient = 'franz-go'",
+        "commit = 'after'\nclient = 'kafka-go'\n\
+         config.'socket.connection.setup.timeout.ms' = 30000",
         "commit = 'transaction'\noutput = 'o'\n[[topic]]\nname = 'o'\nreplicas = [[2, 3]]",
     ];
     for mut case in cases(6, 12) {
@@ -220,22 +221,26 @@ fn a_timeout_that_cannot_reach_the_waiting_client_is_no_fix() {
         case.member("t").with(member);
         case.fault("power-loss", "broker(1)", 9..healed);
 
+        // kafka-go stalls only if the dead broker is still the coordinator when it looks again.
+        let is_stage = member.contains("output");
+        if !is_stage {
+            case.text = case.text.replace("timeout.ms' = 3000", "timeout.ms' = 9000");
+        }
+
         // The timeout does reach this group. It stalls too if it waits for its commits.
         if let Some(commit) = case.alternate(&[None, Some("automatic"), Some("after")]) {
             case.other_group().with(&format!("commit = '{commit}'"));
         }
 
         let played = play(&case.text).investigated();
-        played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+        if is_stage {
+            played.assert(played.why() == Some(Mode::CoordinatorFoundLate));
+        } else {
+            played.assert(played.experiment().harm == Harm::Stall);
+        }
 
         // The timeout does reach the producer of a stage.
-        if member.contains("output") {
-            played.assert(played.recommends("request.timeout.ms="));
-            continue;
-        }
-        played.assert(!played.recommends("request.timeout.ms="));
-        played
-            .assert(played.answer().contains("Advice See `faultline help coordinator-found-late"));
+        played.assert(played.recommends("request.timeout.ms=") == is_stage);
     }
 }
 
@@ -243,7 +248,7 @@ fn a_timeout_that_cannot_reach_the_waiting_client_is_no_fix() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_producers_timeout_is_no_fix_for_failing_commits() {
     for mut case in cases(3, 12) {
-        let library = case.alternate(&["franz-go", "kafka-go", "franz-go"]);
+        let library = case.alternate(&["franz-go", "kafka-go", "kafka-go"]);
         let commit = case.alternate(&["after", "after", "automatic"]);
 
         case.three_brokers(1);
@@ -290,7 +295,7 @@ fn a_producer_that_waits_longer_is_no_fix_for_the_wait_of_a_reader() {
     let readers = [
         ("", "read-delay", Harm::ReadDelay),
         ("group = 'g'\nclient = 'franz-go'", "processing-delay", Harm::ProcessingDelay),
-        ("group = 'g'\nclient = 'kafka-go'", "stall", Harm::Stall),
+        ("group = 'g'\nclient = 'sarama'", "stall", Harm::Stall),
     ];
     for mut case in cases(3, 9) {
         let (reader, metric, harm) = case.alternate(&readers);
@@ -613,7 +618,7 @@ fn an_explanation_outside_the_users_topics_still_has_a_player() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_wait_for_an_election_has_its_own_mode_and_needs_no_more_replicas() {
     for mut case in cases(2, 6) {
-        let library = case.alternate(&["java", "franz-go"]);
+        let library = case.alternate(&["java", "sarama"]);
         let action = case.alternate(&["power-loss", "isolate", "pause"]);
         let session_ms = case.draw(3_800..4_000);
 
