@@ -127,7 +127,8 @@ impl Topics {
             }
             Observation::Replica(partition, _)
             | Observation::Response(partition, _)
-            | Observation::Detail(Detail::ProposedUnregistered(partition, _)) => {
+            | Observation::Detail(Detail::ProposedUnregistered(partition, _))
+            | Observation::Detail(Detail::WrongEpochs(partition, _)) => {
                 *partition = self.hosted(machine, *partition);
             }
             Observation::Controller(

@@ -35,6 +35,8 @@ faultline_protocol::marks! {
         HoleAboveHighWatermark,
         /// The winner of an unclean election has a damaged log.
         UncleanLeaderWithHoles,
+        /// A follower has records of another epoch than its leader, where a damaged cache is wrong.
+        WrongEpochsHideDivergence,
         /// A deposed leader commits its own records at offsets that its successor has filled.
         DeposedLeaderServesOn,
         /// A log needs no recovery after a crash, because that process had never loaded it.

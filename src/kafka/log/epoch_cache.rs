@@ -3,8 +3,10 @@
 //! keeps the file.
 
 use std::io;
+use std::ops::Range;
 
 use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::observe::BatchInfo;
 use faultline_protocol::{LeaderEpoch, Offset};
 use faultline_world::Disk;
 
@@ -53,6 +55,19 @@ impl EpochCache {
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|&(_, start)| start <= offset);
         after.checked_sub(1).map(|at| self.entries[at].0)
+    }
+
+    /// The offsets from the first to the last of `batches` for which the cache has no epoch or
+    /// another one. The cache need not know the batches below `log_start`.
+    pub fn wrong_offsets(&self, batches: &[BatchInfo], log_start: Offset) -> Option<Range<Offset>> {
+        let is_wrong = |batch: &&BatchInfo| {
+            batch.last_offset >= log_start
+                && self.epoch_at(batch.last_offset) != Some(batch.leader_epoch)
+        };
+
+        let first = batches.iter().find(is_wrong)?;
+        let last = batches.iter().rfind(is_wrong)?;
+        Some(first.base_offset..last.last_offset + 1)
     }
 
     /// Every (epoch, start offset), oldest first.
@@ -170,6 +185,24 @@ mod tests {
         let mut cache = cache(entries_before);
         let changed = change(&mut cache);
         (entries(&cache), changed)
+    }
+
+    #[test]
+    fn a_cache_is_wrong_where_the_batches_of_the_log_have_other_epochs() {
+        let batches = [(0, 0), (1, 2), (1, 4), (3, 6)].map(|(epoch, base)| BatchInfo {
+            base_offset: Offset(base),
+            last_offset: Offset(base + 1),
+            leader_epoch: LeaderEpoch(epoch),
+            crc: 0,
+        });
+        let wrong = |entries: &[(i32, i64)], log_start: i64| {
+            cache(entries).wrong_offsets(&batches, Offset(log_start))
+        };
+
+        assert_eq!(wrong(&[(0, 0), (1, 2), (3, 6)], 0), None);
+        assert_eq!(wrong(&[(1, 3), (3, 6)], 3), None);
+        assert_eq!(wrong(&[(0, 0), (3, 6)], 0), Some(Offset(2)..Offset(6)));
+        assert_eq!(wrong(&[], 0), Some(Offset(0)..Offset(8)));
     }
 
     #[test]

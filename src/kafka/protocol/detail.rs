@@ -1,6 +1,8 @@
 //! Facts that only the rules and the runner read: the inputs and outputs of single decisions. They
 //! never enter a trace, so they change no digest. None of them occurs for each record.
 
+use std::ops::Range;
+
 use faultline_world::name::Name;
 use uuid::Uuid;
 
@@ -42,6 +44,9 @@ pub enum Detail {
     /// A leader proposed to add a follower to the ISR that had fetched before its registration, and
     /// so without a broker epoch.
     ProposedUnregistered(TopicPartition, BrokerId),
+    /// A broker has just loaded a log whose leader epoch cache contradicts the batches. The offsets
+    /// reach from the first such batch to the last.
+    WrongEpochs(TopicPartition, Range<Offset>),
     /// A fetch failed, so its follower leaves the partition out for `replica.fetch.backoff.ms`. A
     /// leader reports its rejection at once, although the follower gets it only later.
     FollowerBacksOff(Follower),

@@ -128,6 +128,9 @@ impl ClusterState {
                 let index = self.index_of(id);
                 self.partitions[index].proposals.unregistered = Some(follower);
             }
+            Detail::WrongEpochs(id, ref offsets) => {
+                self.wrong_epochs_loaded(machine, id, offsets.clone());
+            }
             Detail::FollowerBacksOff(_)
             | Detail::FollowerResumes(_)
             | Detail::SentToFollower(..) => {}

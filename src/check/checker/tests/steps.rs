@@ -308,6 +308,14 @@ impl GoldenTest {
                 self.push(&machine, TraceKind::Stopped { power_lost: true });
             }
             "loses-index" => self.state.write_is_lost(broker, "data/orders-0/0.txnindex", None),
+            "loses-epochs" => {
+                let path = format!("data/{id}/leader-epoch-checkpoint");
+                self.state.write_is_lost(broker, &path, None);
+            }
+            "has-wrong-epochs" => {
+                let wrong = Detail::WrongEpochs(id, Offset(step.at(2))..Offset(step.at(3)));
+                self.observe(&machine, Observation::Detail(wrong));
+            }
             "drops-topic" => {
                 let topic = id.topic.0.as_str().into();
                 self.observe(&machine, Observation::Detail(Detail::OffsetsDeleted { topic }));

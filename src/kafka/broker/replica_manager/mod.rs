@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use faultline_log::{LoadedLog, Rewritten};
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation};
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_world::{Endpoint, HostPort, Time};
@@ -355,4 +356,8 @@ fn observe_loaded(cx: &Context, LoadedLog { partition, topic_id, log, recovery, 
         dropped_bytes: recovery.dropped_bytes(),
         clean: recovery.clean,
     });
+
+    if let Some(offsets) = log.epochs().wrong_offsets(&recovery.batches, log.log_start()) {
+        cx.observe(Observation::Detail(Detail::WrongEpochs(*partition, offsets)));
+    }
 }

@@ -515,6 +515,7 @@ impl Observation {
             | Observation::Response(partition, _)
             | Observation::Share(partition, _)
             | Observation::Detail(Detail::ProposedUnregistered(partition, _))
+            | Observation::Detail(Detail::WrongEpochs(partition, _))
             | Observation::Controller(
                 ControllerEvent::PartitionChanged { partition, .. }
                 | ControllerEvent::PartitionDeleted { partition, .. }

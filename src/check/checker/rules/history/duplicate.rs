@@ -8,6 +8,7 @@ use super::lost_write::{in_different_logs, never_appended};
 use crate::check::Duplicate;
 use crate::records::{Append, Log};
 use crate::rules::prelude::*;
+use crate::state::partition::holds;
 
 /// Each pair of copies needs an exemption of its own.
 pub fn exemption(
@@ -64,5 +65,24 @@ fn repeated(
     let is_aborted =
         |copy: &Append| aborted(checker, log, value, copy, date.max(log.end_of_transaction(copy)));
     let aborted = || [first, second].into_iter().find_map(is_aborted);
-    checker.search_exemptions(NoDuplicates, log, value, date).or_else(aborted)
+    checker
+        .search_exemptions(NoDuplicates, log, value, date)
+        .or_else(aborted)
+        .or_else(|| brought_back(checker, log, first, second))
+        .or_else(|| brought_back(checker, log, second, first))
+}
+
+/// The disk fault by which a follower has kept a copy that its leader lacked, and has also fetched
+/// the retry. It has both when it begins to lead.
+fn brought_back(checker: &Checker, log: &Log, kept: &Append, retry: &Append) -> Option<Exemption> {
+    let partition = log.partition?;
+    let mut takeovers = partition.takeovers.iter().filter(|takeover| {
+        retry.event < takeover.event && holds(&takeover.uncommitted, &kept.batch)
+    });
+
+    takeovers.find_map(|takeover| {
+        let leader = Subject::Replica(partition.id, takeover.leader);
+        let search = checker.state.exemptions.search(takeover.event, Order, leader);
+        search.by(Cause::UntrustedDisk).covering(kept.batch.base_offset).find()
+    })
 }

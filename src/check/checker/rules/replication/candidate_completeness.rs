@@ -6,6 +6,7 @@ use faultline_protocol::observe::TruncationReason;
 use faultline_trace::{Gone, covering, range};
 
 use super::leader_completeness::{hole_in_committed_log, lost_copy, unheard_loss};
+use super::log_matching::{epochs_deleted, hidden_by_wrong_epochs};
 use crate::rules::prelude::*;
 use crate::violation::Weakness;
 
@@ -96,9 +97,8 @@ pub fn exemption(case: &Case) -> Option<Exemption> {
                 covering(&partition.committed, offset).map_or(offset, |batch| batch.last_offset);
             why_lacking(state, partition, leader, broker, last)
                 .or_else(|| hole_in_committed_log(state, partition, offset..last + 1))
-                .or_else(|| {
-                    super::log_matching::epochs_deleted(state, partition.id, broker, offset)
-                })
+                .or_else(|| hidden_by_wrong_epochs(state, partition.id, broker, offset))
+                .or_else(|| epochs_deleted(state, partition.id, broker, offset))
         }
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! This file decides on every loss of committed records. Kafka may lose what the leader of an
 //! unclean election lacks, and what the last replica that could lead had not flushed when it lost
-//! power. A disk that lies exempts only what its own machine lost. A crash of a process, an orderly
-//! stop or a network fault never exempts the loss of a record that nobody has deleted.
+//! power. A disk that lies exempts only what its own machine lost, and what a follower has missed
+//! because of damaged leader epochs. A crash of a process, an orderly stop or a network fault never
+//! exempts the loss of a record that nobody has deleted.
 
 use faultline_trace::{Gone, range};
 
+use super::log_matching::hidden_by_wrong_epochs;
 use crate::rules::prelude::*;
 use crate::state::partition::Compacted;
 
@@ -85,7 +87,9 @@ pub fn loss(
     let lacks = lacks?;
     let is_long_enough =
         leader.log.log_end() >= end || lost_copy(state, partition, broker, end + -1).is_some();
-    if is_long_enough && let Some(hidden) = hidden_by_compaction(state, partition, leader, lacks) {
+    let hidden = hidden_by_compaction(state, partition, leader, lacks)
+        .or_else(|| hidden_by_wrong_epochs(state, id, broker, lacks));
+    if is_long_enough && let Some(hidden) = hidden {
         return Some((hidden, offsets));
     }
 

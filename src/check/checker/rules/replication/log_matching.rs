@@ -36,9 +36,22 @@ fn exemption(case: &Case) -> Option<Exemption> {
     state
         .corruption(partition.id, broker, &files, Offset::ZERO..offset + 1)
         .or_else(|| hidden_by_compaction(state, partition, partition.replica(broker)?, offset))
+        .or_else(|| hidden_by_wrong_epochs(state, partition.id, broker, offset))
         .or_else(|| epochs_deleted(state, partition.id, broker, offset))
         .or_else(|| unheard_loss(state, partition, broker, offset..offset + 1))
         .or_else(|| hole_in_committed_log(state, partition, offset..offset + 1))
+}
+
+/// The disk fault by which a replica was not told to drop its own record at `offset`. It has
+/// damaged the leader epochs of this replica, or of a leader that it has followed.
+pub fn hidden_by_wrong_epochs(
+    state: &ClusterState,
+    id: TopicPartition,
+    broker: BrokerId,
+    offset: Offset,
+) -> Option<Exemption> {
+    let own = state.search_exemptions(Order, Subject::Replica(id, broker));
+    own.by(Cause::UntrustedDisk).covering(offset).find()
 }
 
 /// A follower without epochs truncates to its high watermark. So it keeps the committed records

@@ -14,7 +14,7 @@ use faultline_protocol::PartitionEpoch;
 use faultline_protocol::observe::ControllerEvent;
 
 pub(crate) use self::committed::{holds, is_same_place};
-pub(crate) use self::replica::{Deleted, Recovery, Replica};
+pub(crate) use self::replica::{Deleted, Recovery, Replica, WrongEpochs};
 use super::producers::Producers;
 use crate::rules::prelude::*;
 use crate::rules::replication::laggard_in_isr::Lags;

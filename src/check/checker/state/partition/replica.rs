@@ -23,6 +23,7 @@ pub(crate) struct Replica {
     /// The disk fault that had damaged the marker or the recovery point by which its log was
     /// loaded.
     pub misled: Option<Exemption>,
+    pub wrong_epochs: Option<WrongEpochs>,
     /// The highest leader epoch that it has known.
     pub leader_epoch: Option<LeaderEpoch>,
     /// How often it was truncated since it was loaded or learned of a leader epoch.
@@ -51,6 +52,12 @@ pub(crate) struct Recovery {
     pub event: EventId,
     /// It has checked the CRC of every batch from this offset on.
     pub checked_from: Offset,
+}
+
+/// The epoch cache that a replica has loaded from a damaged checkpoint contradicts its batches.
+pub(crate) struct WrongEpochs {
+    pub offsets: Range<Offset>,
+    pub damage: Exemption,
 }
 
 /// The records of one leader epoch that one deletion took from a replica.
@@ -93,6 +100,7 @@ impl Replica {
             deleted: Vec::new(),
             last_recovery: None,
             misled: None,
+            wrong_epochs: None,
             leader_epoch: None,
             truncations: 0,
             is_closed: false,

@@ -94,6 +94,9 @@ impl ClusterState {
 
         let id = partition.id;
         self.report(id, went_back);
+        if self.disks.has_struck {
+            self.note_hidden_divergence(index, broker, epoch);
+        }
     }
 
     fn became_leader(&mut self, index: usize, broker: BrokerId, epoch: LeaderEpoch) {

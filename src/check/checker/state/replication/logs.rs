@@ -41,6 +41,9 @@ impl ClusterState {
                 replica.known_from = to;
                 replica.recovery_point = replica.recovery_point.min(to);
                 replica.truncations += 1;
+                if let Some(wrong) = &mut replica.wrong_epochs {
+                    wrong.offsets.end = wrong.offsets.end.min(to);
+                }
 
                 let endless = endless_truncation::check(replica);
                 self.exemptions.truncate(Order, Subject::Replica(id, broker), to);
@@ -118,6 +121,7 @@ impl ClusterState {
         replica.is_closed = false;
         replica.recovery_point = replica.recovery_point.min(log_end);
         replica.is_loaded = true;
+        replica.wrong_epochs = None;
 
         let own = Subject::Replica(id, broker);
         let log_start = replica.log.log_start();

@@ -2,9 +2,11 @@
 //! watermarks, and responses.
 //!
 //! [`logs`], [`leaders`] and [`responses`] each handle one kind of event. Their parameter `index`
-//! is the position of the event's partition in [`ClusterState::partitions`]. This file has the
-//! questions that the runner asks about the result.
+//! is the position of the event's partition in [`ClusterState::partitions`]. [`epochs`] follows
+//! a damaged epoch cache through them. This file has the questions that the runner asks about the
+//! result.
 
+mod epochs;
 mod leaders;
 mod logs;
 mod responses;
