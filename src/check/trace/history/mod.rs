@@ -1,5 +1,5 @@
 //! The history of client operations, which holds only what clients can see. The format is JSON
-//! Lines with one event per line, as in Jepsen's Kafka workload.
+//! Lines with one event per line, modelled on Jepsen's Kafka workload.
 //!
 //! [`read`] is lenient, because histories also come from other tools. It accepts gaps in the
 //! indexes, completions without an invocation, integer keys and any scalar value.

@@ -1,7 +1,7 @@
 //! Compares the inferred events with the true ones, after each step of a server.
 //!
-//! Events become [`Fact`]s, which leave out what the observer cannot know. `docs/fidelity.md` lists
-//! the same limits.
+//! Events become [`Fact`]s, which leave out what the observer cannot know.
+//! `docs/reference/on-kafka.md` lists the main limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
