@@ -152,7 +152,12 @@ fn actions(entries: &[ActionSyntax]) -> String {
 }
 
 fn properties(scope: Scope) -> String {
-    let rows = faultline_config::modelled(scope).into_iter().map(|key| {
+    // The broker's table has such a key of topics beside its own name for it.
+    let is_listed = |name: &str| {
+        scope == Scope::Topic && faultline_config::description(scope, name).starts_with("see ")
+    };
+    let keys = faultline_config::modelled(scope).into_iter().filter(|key| !is_listed(key.name));
+    let rows = keys.map(|key| {
         [
             code(key.names()),
             key.default.to_owned(),
