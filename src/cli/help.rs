@@ -373,6 +373,7 @@ mod tests {
         let old = std::fs::read_to_string(root.join("docs/reference/failures.md")).unwrap();
         let mut new = old.split_once(MARKER).unwrap().0.to_owned() + MARKER;
         let files = faultline_scenario::find_files(&[root.join("scenarios")]).unwrap();
+        // The defects of Kafka have their own pages.
         for mode in Mode::ALL.iter().filter(|mode| mode.defect().is_none()) {
             let _ = writeln!(new, "\n### {}\n", mode.name());
             for paragraph in entry(*mode) {
@@ -391,7 +392,6 @@ mod tests {
                 );
             }
         }
-        new += &defect_links();
         if new != old {
             assert!(std::env::var_os("FAULTLINE_BLESS").is_some(), "stale: set FAULTLINE_BLESS=1");
             std::fs::write(root.join("docs/reference/failures.md"), new).unwrap();
@@ -412,22 +412,6 @@ mod tests {
 
     fn is_error(word: &str) -> bool {
         word.ends_with("Exception") || (word.contains('_') && word == word.to_uppercase())
-    }
-
-    /// The workaround, the releases and the scenario of a defect are on its own page.
-    fn defect_links() -> String {
-        let mut text = "\n### Defects of Kafka\n\n".to_owned();
-        for mode in Mode::ALL {
-            let name = mode.name();
-            let page = match mode.defect() {
-                Some(Confirmed::On(_)) => name,
-                Some(Confirmed::Nowhere) => "unconfirmed",
-                None => continue,
-            };
-            let rule = Language::English.mode_rule(*mode);
-            let _ = writeln!(text, "- [{name}](../findings/{page}.md): {rule}");
-        }
-        text
     }
 
     #[test]
