@@ -16,9 +16,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference"
 #[test]
 fn the_tables_of_the_reference_are_those_of_the_catalogue() {
     check_page("scenario-reference.md", tables());
-
-    let scopes = Scope::ALL.map(|scope| (format!("{scope} properties"), properties(scope)));
-    check_page("properties.md", scopes.into());
+    check_page("properties.md", property_tables());
 
     let defects =
         Defect::ALL.iter().map(|defect| [code([defect.name()]), defect.sentence().to_owned()]);
@@ -151,20 +149,37 @@ fn actions(entries: &[ActionSyntax]) -> String {
     markdown(["`do`", "With", "What happens"], entries.iter().map(row))
 }
 
-fn properties(scope: Scope) -> String {
-    // The broker's table has such a key of topics beside its own name for it.
-    let is_listed = |name: &str| {
-        scope == Scope::Topic && faultline_config::description(scope, name).starts_with("see ")
-    };
-    let keys = faultline_config::modelled(scope).into_iter().filter(|key| !is_listed(key.name));
-    let rows = keys.map(|key| {
+/// Returns each table of Kafka's properties with the name in its marker.
+fn property_tables() -> Vec<(String, String)> {
+    const HEAD: [&str; 3] = ["Key", "Default", "Meaning"];
+    let of_consumers = property_rows(Scope::Consumer);
+    let mut shared = property_rows(Scope::Producer);
+    shared.retain(|row| of_consumers.contains(row));
+
+    let mut tables = Vec::new();
+    for scope in Scope::ALL {
+        let mut rows = property_rows(scope);
+        match scope {
+            Scope::Broker => {}
+            // The broker's table has such a key beside its own name for it.
+            Scope::Topic => rows.retain(|row| !row[2].starts_with("see ")),
+            Scope::Producer | Scope::Consumer => rows.retain(|row| !shared.contains(row)),
+        }
+        tables.push((format!("{scope} properties"), markdown(HEAD, rows.into_iter())));
+    }
+    tables.push(("client properties".to_owned(), markdown(HEAD, shared.into_iter())));
+    tables
+}
+
+fn property_rows(scope: Scope) -> Vec<[String; 3]> {
+    let rows = faultline_config::modelled(scope).into_iter().map(|key| {
         [
             code(key.names()),
             key.default.to_owned(),
             faultline_config::description(scope, key.name).to_owned(),
         ]
     });
-    markdown(["Key", "Default", "Meaning"], rows)
+    rows.collect()
 }
 
 fn code<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
