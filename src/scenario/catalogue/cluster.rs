@@ -15,7 +15,7 @@ use crate::{
 
 keys! {
     TOP of Scenario:
-    /// decides everything that is random; the same file, variant and seed always give the same run
+    /// decides everything that is random
     "seed": at_least(0), Is("1") => |scenario| scenario.seed;
     /// when producers stop, all faults end and everything is healed. Consumers then finish what is
     /// left
@@ -59,18 +59,17 @@ const UNTIL_DONE: &str = "until the producers are done, the last fault is over, 
 
 keys! {
     CLUSTER of Cluster:
-    /// the name of one of two clusters, which is also its alias in MirrorMaker
+    /// the name of one of two clusters, and its alias in MirrorMaker
     "name": Text, Means("none"), like "east" => |cluster| cluster.name;
     /// 1 to 100 brokers with node ids from 1
     "brokers": BROKERS, Means("3"), like 3 => |cluster| cluster.brokers;
-    /// 1 to 5 controllers, of which one is active. Choose an odd number: 4 tolerate no more
-    /// failures than 3
+    /// 1 to 5 controllers, of which one is active. Choose an odd number
     "controllers": Integer(1, 5), Is("1"), like 3 => |cluster| cluster.controllers;
     /// the last so many of the `controllers` do not vote until `add-controller`; needs
     /// `kraft.version` 1
     "observers": Integer(0, 4), Is("0"), like 0 => |cluster| cluster.observers;
-    /// true: controller n runs in broker n (`process.roles=broker,controller`), so a fault of one
-    /// hits both. Otherwise controllers have machines of their own
+    /// true: controller n runs in broker n (`process.roles=broker,controller`), so a fault hits
+    /// both
     "combined": Bool, Is("false"), like true => |cluster| cluster.is_combined;
     /// log directories of each broker (`log.dirs`), named `data`, or `data-1`, `data-2`, …; the
     /// first also stands for the one with the metadata log
@@ -79,7 +78,7 @@ keys! {
     "latency": Named("latency"), Is("300us..2ms"), like "1ms" => |cluster| cluster.link.latency;
     /// adds up to this much to each packet, evenly distributed
     "jitter": Named("duration"), Is("0s"), like "1s" => |cluster| cluster.link.jitter;
-    /// of every link; packets that are sent faster wait in a queue
+    /// of every link
     "bandwidth": Named("bandwidth"), Means("unlimited"), like "1MB/s"
         => |cluster| cluster.link.bandwidth.map(quantity::bandwidth);
     /// share of TCP segments that are lost and sent again, at most 90%: see below
@@ -95,7 +94,7 @@ keys! {
     "disk": Custom(schema::disk), Is("cloud"), like "nvme"
         => |cluster| hardware::disk_toml(cluster.disk);
     /// the size of each log directory of a broker. A write that needs more fails with ENOSPC.
-    /// Healing adds space, so that the final read can tell what was kept
+    /// Healing adds space
     "disk-bytes": at_least(100_000), Means("unlimited"), like 6_000_000
         => |cluster| cluster.disk_bytes;
     /// "ephemeral": each restart of a server empties its disk, as in a container without a volume.
@@ -110,8 +109,7 @@ keys! {
     /// used in turn. Faults can hit a rack, and brokers have it as `broker.rack`
     "racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a", "b", "c"]
         => |cluster| non_empty(&cluster.racks);
-    /// the rack of each controller that has a machine of its own, likewise in turn. A fault that
-    /// hits the rack also hits its controllers
+    /// the rack of each controller that has a machine of its own, likewise in turn
     "controller-racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a"]
         => |cluster| non_empty(&cluster.controller_racks);
     /// added to `latency` between brokers in different racks, and between a broker and a consumer
@@ -123,9 +121,8 @@ keys! {
         => |cluster| cluster.rack_aware || cluster.racks.is_empty();
     /// `[cluster.config]`: the brokers' [properties](properties.md)
     "config": Config, Means("Kafka's defaults");
-    /// your own `server.properties`, relative to the scenario file. Its `process.roles`, voters and
-    /// `log.dirs` give the defaults of `combined`, `controllers` and `log-dirs`. What `config` sets
-    /// counts before it, and settings without influence on a run are listed
+    /// your own `server.properties`, relative to the scenario file. Its roles, voters and
+    /// `log.dirs` shape the cluster, and `config` overrides it
     "properties": Text, Means("none"), like "server.properties";
     /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline help defects` lists
     /// them

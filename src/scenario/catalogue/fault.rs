@@ -61,11 +61,10 @@ keys! {
         (_, target) => target.as_ref()?.to_string(),
     };
     /// after a power loss: which unsynced pages (4 KiB) survive. "nothing", "everything", "prefix"
-    /// or "subset". A prefix is the first ones of each file, as many as the seed draws. A subset is
-    /// drawn one by one, so that data is torn and reordered. A list names exactly those that
-    /// survive, from 0 to 63. `pages = [0, 2]` are the first and third unsynced page of each file.
-    /// The truncation of a file survives with "everything", and with a "prefix" that is not empty.
-    /// With "subset" it has a draw of its own, and with a list it never survives
+    /// or "subset". The seed draws a prefix or a subset of each file. A list such as `[0, 2]` names
+    /// those of each file, from 0 to 63. The truncation of a file survives with "everything", and
+    /// with a "prefix" that is not empty. With "subset" it has a draw of its own, and with a list
+    /// it never survives
     "pages": Custom(schema::survival), Is("nothing"), like "subset"
         => |fault| pick!(fault.action, Process(ProcessAction::PowerLoss(survivors))
             => survivors.pages);

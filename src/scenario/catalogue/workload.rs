@@ -138,12 +138,10 @@ keys! {
     })),
         Means("as fast as acknowledgements come back"), like 100
         => |client| client.load()?.rate.map(Rate::records_per_second);
-    /// "even", or "random": records come independently of each other, with the same average rate (a
-    /// Poisson process)
+    /// "even", or "random": a Poisson process with the same average rate
     "arrivals" for Producers: Words(|| names(ARRIVALS)), Is("even"), like "random"
         => |client| name_of(ARRIVALS, &client.load()?.random_arrivals);
-    /// size of a record's value, up to 256 MiB. It is at least 16, because every value contains its
-    /// unique number
+    /// size of a record's value, up to 256 MiB. It is at least 16
     "value-bytes" for Producers: Integer(16, 256 << 20), Is("100"), like 100
         => |client| client.load()?.value_bytes;
     /// number of different keys, used in turn; a compacted topic needs them
@@ -214,8 +212,7 @@ keys! {
     "back-after" for Members: Named("durations"), Means("never"), like "5s"
         => |client| client.member()?.ending
             .and_then(|ending| Some(drawn(ending.back_after?, ending.leeway.duration)));
-    /// at this time, the member pauses all its partitions (`Consumer.pause`). It continues to poll,
-    /// and gets nothing from them
+    /// at this time, the member pauses all its partitions (`Consumer.pause`). It continues to poll
     "pause-at" for Members: Named("durations"), Means("never"), like "10s"
         => |client| client.member()?.pause.map(|pause| drawn(pause.at, pause.leeway.start));
     /// the member resumes its partitions after this long
@@ -234,11 +231,10 @@ keys! {
             SeekTo::Time(time) => format_duration(time),
             to => name_of(SEEKS, &to).to_owned(),
         };
-    /// what the application does when `processing-fails` ([failures.md](failures.md)). "crash": it
-    /// dies and restarts a second later; "retry": it retries in place. With "skip" it continues
-    /// with the next record. With "retry-topic" it continues, and retries the record later. With
-    /// "dead-letter" it moves the record to `dead-letters`. A share consumer can "release" or
-    /// "reject" it
+    /// what the application does when `processing-fails` ([failures.md](failures.md)). "crash"
+    /// restarts it a second later, "retry" repeats the record in place, and "skip" passes it.
+    /// "retry-topic" repeats it later, and "dead-letter" moves it to `dead-letters`. A share
+    /// consumer can "release" or "reject" it
     "on-error" for Members: Words(|| names(ERROR_REACTIONS)), Is("crash"), like "skip"
         => |client| name_of(ERROR_REACTIONS, &client.member()?.errors.on_error);
     /// a share consumer renews the locks of its records while it works (KIP-1222)

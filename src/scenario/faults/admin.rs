@@ -69,36 +69,36 @@ actions! {
     /// leadership moves to the preferred replica; the target is a topic or a partition, "orders" or
     /// "orders-0"
     Self::ElectPreferred { .. } => "elect-preferred", ["target"], [];
-    /// an administrator deletes the records of a topic or partition below the offset, or below the
-    /// high watermark (`kafka-delete-records`). Not possible if the topic is only compacted
+    /// deletes the records of a topic or partition below the offset, or below the high watermark
+    /// (`kafka-delete-records`). Not possible if the topic is only compacted
     Self::DeleteRecords { .. } => "delete-records", ["target"], ["before-offset"];
-    /// an administrator moves a group's offsets in a topic or partition (`kafka-consumer-groups
-    /// --reset-offsets`). The coordinator refuses that while the group has members
+    /// moves a group's offsets in a topic or partition (`kafka-consumer-groups --reset-offsets`).
+    /// The coordinator refuses that while the group has members
     Self::ResetOffsets { .. } => "reset-offsets", ["target", "group", "to-offset"], [];
-    /// an administrator raises the number of partitions of a topic to `count` (`kafka-topics
-    /// --alter`); clients learn of it with their next metadata (`metadata.max.age.ms`)
+    /// raises the number of partitions of a topic to `count` (`kafka-topics --alter`); clients
+    /// learn of it with their next metadata (`metadata.max.age.ms`)
     Self::CreatePartitions { .. } => "create-partitions", ["target", "count"], [];
-    /// an administrator deletes a topic with all of its records (`kafka-topics --delete`). Clients
-    /// that still use it create it again at once, with the brokers' defaults, unless
-    /// `auto.create.topics.enable` is false. Not for topics that transactions use
+    /// deletes a topic (`kafka-topics --delete`). Clients that still use it create it again at
+    /// once, with the brokers' defaults, unless `auto.create.topics.enable` is false. Not for
+    /// topics that transactions use
     Self::DeleteTopic { .. } => "delete-topic", ["target"], [];
-    /// an administrator creates a deleted topic again (`kafka-topics --create`), with the settings
-    /// of its `[[topic]]` except those given here. `auto.create.topics.enable` must be false.
-    /// Reports call its partitions `orders#2-0`
+    /// creates a deleted topic again (`kafka-topics --create`), with the settings of its
+    /// `[[topic]]` except those given here. `auto.create.topics.enable` must be false. Reports call
+    /// its partitions `orders#2-0`
     Self::CreateTopic { .. } => "create-topic", ["target"], ["partitions", "replication-factor"];
-    /// a topic or partition moves to these brokers (`kafka-reassign-partitions --execute`). The new
-    /// replicas join the old ones, and the old ones go once all new ones are in sync. With a
-    /// `group`, the target can also be `__consumer_offsets`
+    /// a topic or partition moves to these brokers (`kafka-reassign-partitions --execute`). The old
+    /// replicas go once all new ones are in sync. With a `group`, the target can also be
+    /// `__consumer_offsets`
     Self::Reassign { .. } => "reassign", ["target", "replicas"], [];
     /// what moves goes back to where it was (`kafka-reassign-partitions --cancel`)
     Self::CancelReassignment { .. } => "cancel-reassignment", ["target"], [];
-    /// an administrator changes settings at run time (`kafka-configs --alter`); the target is a
-    /// topic, or "brokers" for the default of all brokers
+    /// changes settings at run time (`kafka-configs --alter`); the target is a topic, or "brokers"
+    /// for the default of all brokers
     Self::AlterConfig { .. } => "alter-config", ["target", "config"], [];
     /// a broker moves its replicas of a topic or partition to another of its `log-dirs` (KIP-113)
     Self::MoveReplica { .. } => "move-replica", ["target", "broker", "log-dir"], [];
-    /// an administrator removes a broker such as `broker(3)` from the cluster (`kafka-cluster
-    /// unregister`). It registers again at its next start
+    /// removes a broker such as `broker(3)` from the cluster (`kafka-cluster unregister`). It
+    /// registers again at its next start
     Self::UnregisterBroker(_) => "unregister-broker", ["target"], [];
     /// an observer such as `controller(4)` becomes a voter (`kafka-metadata-quorum
     /// add-controller`); needs `kraft.version` 1. The administrator retries for a minute
@@ -106,7 +106,7 @@ actions! {
     /// a voter becomes an observer (`kafka-metadata-quorum remove-controller`). After
     /// `disk-replace`, remove a controller and add it again
     Self::RemoveController(_) => "remove-controller", ["target"], [];
-    /// an administrator raises `metadata.version`, `kraft.version`, `transaction.version` or
+    /// raises `metadata.version`, `kraft.version`, `transaction.version` or
     /// `eligible.leader.replicas.version` (`kafka-features upgrade`)
     Self::Upgrade(_) => "upgrade", ["config"], [];
 }

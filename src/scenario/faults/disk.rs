@@ -154,8 +154,7 @@ actions! {
     /// each fsync takes this much longer
     Self::Fault(DiskFault::SyncSlow(_)) => "fsync-slow", ["target", "by"], ["for"];
     /// fsync fails with EIO. The file's data then counts as clean, but is not on the disk
-    /// ("fsyncgate"). Directory entries stay in the file system's journal, and the next successful
-    /// fsync makes them durable
+    /// ("fsyncgate"). The next successful fsync makes directory entries durable
     Self::Fault(DiskFault::SyncFail) => "fsync-fail", ["target"], ["for"];
     /// fsync succeeds, but the data stays in a cache of the device that has no battery. It can be
     /// read until the power fails. An honest fsync later makes it durable

@@ -132,7 +132,7 @@ actions! {
     /// the links are slow and fast, over and over
     Self::DelayLoop { .. }
         => "delay-loop", ["from", "to", "by", "period", "duty"], ["count", "both-ways", "for"];
-    /// the links are slower, and packets that are sent faster wait in a queue
+    /// the links are slower
     Self::Throttle { .. } => "throttle", ["from", "to", "bandwidth"], ["both-ways", "for"];
     /// the links lose TCP segments, which are sent again
     Self::PacketLoss { .. } => "packet-loss", ["from", "to", "loss"], ["both-ways", "for"];

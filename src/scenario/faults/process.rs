@@ -121,8 +121,7 @@ actions! {
     /// Each starts again after `for`
     Self::ControlledShutdown => "controlled-shutdown", ["target"], ["for"];
     /// `brokers`, `controllers` or the members of a `group(…)` are stopped cleanly and started
-    /// again, one after another. The next one waits until the last one is back in sync, or has its
-    /// partitions. The active controller goes last
+    /// again, one after another. The active controller goes last
     Self::RollingRestart(_) => "rolling-restart", ["target"], ["down", "interval"];
     /// the process stands still, as after SIGSTOP or during a long garbage collection
     Self::Pause => "pause", ["target"], ["for"];
