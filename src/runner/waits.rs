@@ -9,6 +9,8 @@ use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_trace::{Awaited, MemberEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use crate::recorder::RunState;
 
@@ -19,13 +21,12 @@ const ROUTINE: Duration = Duration::from_millis(200);
 /// The waits that are in progress.
 #[derive(Default)]
 pub(crate) struct Waits {
-    clients: Vec<Client>,
+    clients: IndexMap<Name, Client, FxBuildHasher>,
     /// The final read has begun, so no record waits any more.
     is_over: bool,
 }
 
 struct Client {
-    name: Name,
     topic: Name,
     last_report: Vec<Wait>,
     /// The buffer for the next report, which is kept to save an allocation in each step.
@@ -39,19 +40,13 @@ struct Client {
 impl Waits {
     /// Returns the client of this name, and adds it if it is new.
     fn client_or_insert(&mut self, name: Name, topic: &str) -> &mut Client {
-        if let Some(index) = self.clients.iter().position(|client| client.name == name) {
-            return &mut self.clients[index];
-        }
-
-        self.clients.push(Client {
-            name,
+        self.clients.entry(name).or_insert_with(|| Client {
             topic: Name::of(topic),
             last_report: Vec::new(),
             report: Vec::new(),
             open: Vec::new(),
             committing_since: None,
-        });
-        self.clients.last_mut().expect("it was just added")
+        })
     }
 }
 
@@ -116,7 +111,7 @@ impl RunState {
 
     /// Notes that the machine of a client has stopped, which the client cannot report itself.
     pub(crate) fn await_machine(&mut self, now: Time, machine: Name) {
-        if let Some(client) = self.waits.clients.iter().find(|client| client.name == machine) {
+        if let Some(client) = self.waits.clients.get(&machine) {
             let topic = client.topic;
             self.note_waits(now, machine, &topic, |waits| waits.push(Wait::of(Awaited::Restart)));
         }
@@ -140,7 +135,7 @@ impl RunState {
 
     /// Notes the start of a member's oldest pending commit, after the member has noted its waits.
     pub(crate) fn note_pending_commit(&mut self, member: Name, since: Option<Time>) {
-        if let Some(client) = self.waits.clients.iter_mut().find(|client| client.name == member) {
+        if let Some(client) = self.waits.clients.get_mut(&member) {
             client.committing_since = since;
         }
     }
@@ -155,7 +150,8 @@ impl RunState {
     /// Ends the waits of all clients.
     pub(crate) fn end_waits(&mut self, now: Time) {
         for index in 0..self.waits.clients.len() {
-            let Client { name, topic, committing_since, .. } = self.waits.clients[index];
+            let (&name, client) = self.waits.clients.get_index(index).expect("none is removed");
+            let Client { topic, committing_since, .. } = *client;
             self.note_waits(now, name, &topic, |_| {});
             if let Some(since) = committing_since {
                 self.end_commit_wait(now, name, since);

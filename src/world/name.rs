@@ -2,12 +2,12 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::{PoisonError, RwLock};
 
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// An interned name, as cheap to copy as a number. It is never freed, so a server must not intern
@@ -15,7 +15,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Copy)]
 pub struct Name(&'static String);
 
-static KNOWN: RwLock<BTreeMap<&'static str, Name>> = RwLock::new(BTreeMap::new());
+static KNOWN: RwLock<FxHashMap<&'static str, Name>> =
+    RwLock::new(FxHashMap::with_hasher(FxBuildHasher));
 
 impl Name {
     pub fn of(text: &str) -> Name {
@@ -56,6 +57,7 @@ impl PartialOrd for Name {
 }
 
 impl Ord for Name {
+    #[inline]
     fn cmp(&self, other: &Name) -> Ordering {
         if self == other { Ordering::Equal } else { self.as_str().cmp(other.as_str()) }
     }
@@ -63,6 +65,7 @@ impl Ord for Name {
 
 /// A name hashes like its text, so that a map of names can be searched with a `&str`.
 impl Hash for Name {
+    #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.as_str().hash(state);
     }

@@ -465,10 +465,17 @@ pub(super) fn java_key(name: &str) -> Option<&'static str> {
 
 /// Returns Java's value for what some library writes as `name=value`, if that is another text.
 pub(super) fn java_value(name: &str, value: &str) -> Option<String> {
-    let others = PROFILES.iter().filter(|profile| !profile.is_java());
-    let all = others.flat_map(|profile| &profile.names);
-    all.filter(|own| own.names.split(' ').any(|own| own == name))
-        .find_map(|own| own.java_value(value))
+    static BY_NAME: LazyLock<BTreeMap<&str, Vec<&OwnName>>> = LazyLock::new(|| {
+        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let others = PROFILES.iter().filter(|profile| !profile.is_java());
+        for own in others.flat_map(|profile| &profile.names) {
+            for name in own.names.split(' ') {
+                by_name.entry(name).or_default().push(own);
+            }
+        }
+        by_name
+    });
+    BY_NAME.get(name)?.iter().find_map(|own| own.java_value(value))
 }
 
 /// Translates a setting of a client from the spelling of any library into Java's.

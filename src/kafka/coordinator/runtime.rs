@@ -6,6 +6,7 @@
 //! once. So an append fails before it has changed the state, and nothing has to be rolled back.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::Hash;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,7 +47,7 @@ pub(super) trait CoordinatorShard: Sized {
     type Moment<'a>: Moment;
     type Record;
     type Response;
-    type Timer: Ord + Clone;
+    type Timer: Ord + Hash + Clone;
     /// The action to take when the records of an [`Outcome`] are committed or have failed. The
     /// default does nothing.
     type Then: Default;

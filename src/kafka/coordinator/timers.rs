@@ -1,23 +1,25 @@
 //! Deadlines by key (`CoordinatorTimer`): setting one again moves it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::hash::Hash;
 
 use faultline_world::Time;
+use rustc_hash::FxHashMap;
 
 pub(super) struct Timers<K> {
     /// The deadline of each key.
-    at: BTreeMap<K, Time>,
+    at: FxHashMap<K, Time>,
     /// The same deadlines, with the earliest first.
     order: BTreeSet<(Time, K)>,
 }
 
 impl<K> Default for Timers<K> {
     fn default() -> Timers<K> {
-        Timers { at: BTreeMap::new(), order: BTreeSet::new() }
+        Timers { at: FxHashMap::default(), order: BTreeSet::new() }
     }
 }
 
-impl<K: Ord + Clone> Timers<K> {
+impl<K: Ord + Hash + Clone> Timers<K> {
     pub fn set(&mut self, key: K, at: Time) {
         self.cancel(&key);
         self.order.insert((at, key.clone()));

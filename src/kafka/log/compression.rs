@@ -1,6 +1,6 @@
 //! Compression of a batch's records, in Kafka's framing (`GzipCompression`, `SnappyCompression`,
 //! `Lz4Compression`, `ZstdCompression`): gzip stream, snappy in xerial blocks, lz4 frame with
-//! independent blocks, zstd frame. The levels are fixed: gzip 6, lz4 4, zstd 3.
+//! independent blocks, zstd frame. The levels are fixed: gzip 6, lz4 fast, zstd 3.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -48,7 +48,8 @@ pub fn compress(compression: Compression, records: &[u8]) -> Bytes {
 }
 
 const GZIP_LEVEL: u32 = 6;
-const LZ4_LEVEL: u32 = 4;
+/// The fast compressor, which Kafka's default level selects (`Lz4BlockOutputStream`).
+const LZ4_LEVEL: u32 = 0;
 /// `.cargo/config.toml` leaves the strategies of higher levels out of the build.
 const ZSTD_LEVEL: i32 = 3;
 

@@ -7,13 +7,14 @@ use faultline_checker::Mark;
 use faultline_checker::violation::ViolationKind;
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_scenario::Role;
+use faultline_scenario::{Role, Workload};
 use faultline_trace::outcome::GROUP_PATIENCE;
 use faultline_world::name::Name;
 
 use super::progress::{Missing, Waited};
 use super::supervisor::{OVERTIME_MAX, PHASE_MAX, Supervisor};
 use crate::lifecycle::LOOK_INTERVAL;
+use crate::member::Rest;
 use crate::recorder::RunState;
 
 /// An async program does not say when it has read everything, so it gets this time.
@@ -136,7 +137,11 @@ impl Supervisor {
     /// groups process new records, and at most [`OVERTIME_MAX`].
     async fn await_done_groups(&self) {
         let bound = self.testbed.now() + OVERTIME_MAX;
-        let are_done = |state: &RunState| self.unfinished_groups(state).is_empty();
+        let are_done = |state: &RunState| {
+            // This is asked whenever a member comes to rest, and the first one at work decides it.
+            self.rests(state).all(|(_, rest)| rest.is_some())
+                && self.unfinished_groups(state).is_empty()
+        };
         let processed = || self.recorder.state().cluster.groups.processed_sum();
         let longest_session = self.member_configs().map(|config| config.session_timeout).max();
         let patience = self.patience() + longest_session.unwrap_or_default();
@@ -163,16 +168,10 @@ impl Supervisor {
         let mut unread = BTreeSet::new();
         let mut read = BTreeSet::new();
 
-        for workload in &self.variant.workloads {
+        for (workload, rest) in self.rests(state) {
             let Role::GroupMember { topics, membership, .. } = &workload.role else { continue };
-            let member = Name::of(&workload.name);
             let group = Name::of(&membership.group);
-            if !state.roster.deployed.contains(&member) {
-                continue;
-            }
-
-            let rest = state.roster.rests.get(&member);
-            let Some(rest) = rest.filter(|rest| rest.committed_at <= self.testbed.now()) else {
+            let Some(rest) = rest else {
                 unfinished.insert(group);
                 continue;
             };
@@ -188,6 +187,19 @@ impl Supervisor {
 
         unfinished.extend(unread.difference(&read).map(|(group, _)| *group));
         unfinished
+    }
+
+    /// Each deployed member, with its rest once it has committed all that it can.
+    fn rests<'a>(
+        &'a self,
+        state: &'a RunState,
+    ) -> impl Iterator<Item = (&'a Workload, Option<&'a Rest>)> {
+        let is_member = |it: &&Workload| matches!(it.role, Role::GroupMember { .. });
+        let members = self.variant.workloads.iter().filter(is_member);
+        members.filter(|it| state.roster.deployed.contains(it.name.as_str())).map(|member| {
+            let rest = state.roster.rests.get(member.name.as_str());
+            (member, rest.filter(|rest| rest.committed_at <= self.testbed.now()))
+        })
     }
 
     /// Lets the groups notice that their offsets name other records now. Until then, a position at

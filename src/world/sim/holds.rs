@@ -124,7 +124,7 @@ impl Simulation {
 
     /// The holds of all places so far.
     pub fn holds(&self) -> Vec<(Place, Hold)> {
-        let mut network = self.core.network();
+        let network = self.core.network();
         let mut all = Vec::new();
         let names = Vec::from_iter(
             network.machine_ids().map(|id| (id, Name::of(&network.machine(id).name))),
@@ -136,7 +136,9 @@ impl Simulation {
             add((name, None), &network.machine(id).holds);
             add((name, None), &network.machine(id).disk.holds());
             for &(to, peer) in &names {
-                add((name, Some(peer)), &network.link_mut(id, to).holds);
+                if let Some(link) = network.link(id, to) {
+                    add((name, Some(peer)), &link.holds);
+                }
             }
         }
         all

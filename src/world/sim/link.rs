@@ -40,7 +40,7 @@ pub(super) struct Link {
     pub(super) is_blocked: bool,
     /// Held packets, in sending order per connection.
     pub(super) held: Vec<Held>,
-    pub(super) holds: Box<Holds>,
+    pub(super) holds: Holds,
 }
 
 impl Link {
@@ -55,7 +55,7 @@ impl Link {
             episodes: 0,
             is_blocked: false,
             held: Vec::new(),
-            holds: Box::default(),
+            holds: Holds::default(),
         };
         link.set_conditions(seed, names, LinkConditions::default());
         link

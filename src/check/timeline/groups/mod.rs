@@ -236,15 +236,14 @@ impl Timeline {
             by_partition.entry(record.partition).or_default().push(record);
         }
 
+        let mut first_processings = self.first_processings();
         let mut partitions = Vec::new();
         let mut groups = Vec::new();
         for group in self.groups.groups.iter().filter(|group| group.has_members) {
             let mut finished: FxHashMap<Name, Vec<Moment>> = FxHashMap::default();
-            let mut advanced = None;
-            for (_, partition, at) in self.first_processings().filter(|it| it.0 == group.name) {
-                finished.entry(partition).or_default().push(at);
-                advanced = Some(at);
-            }
+            let of_group = first_processings.extract_if(|(name, _), _| *name == group.name);
+            finished.extend(of_group.map(|((_, partition), times)| (partition, times)));
+            let advanced = finished.values().filter_map(|times| times.last().copied()).max();
 
             let mut steps = Vec::new();
             let mut last_wish = None;
@@ -498,21 +497,24 @@ impl Timeline {
         self.earlier(delivery).find(|it| delivery.repeats(it))
     }
 
-    /// The first time that each group finished each record: the group, the partition and the
-    /// moment.
-    pub fn first_processings(&self) -> impl Iterator<Item = (Name, Name, Moment)> {
-        // A later delivery finishes first if the transaction of an earlier one takes long.
-        let all = self.finished_deliveries();
-        let mut all = Vec::from_iter(
-            all.filter_map(|(group, it)| Some((it.finished?, group, it.partition, it.value?))),
-        );
-        all.sort_by_key(|(finished, ..)| *finished);
+    /// The first time that each group finished each record, in order, by group and partition.
+    pub fn first_processings(&self) -> FxHashMap<(Name, Name), Vec<Moment>> {
+        let mut all: FxHashMap<_, Vec<_>> = FxHashMap::default();
+        for (group, delivery) in self.finished_deliveries() {
+            if let Some(processing) = delivery.value.zip(delivery.finished) {
+                all.entry((group, delivery.partition)).or_default().push(processing);
+            }
+        }
 
-        let mut known = FxHashSet::default();
-        all.into_iter().filter_map(move |(finished, group, partition, value)| {
-            let is_first = known.insert((group, partition, value));
-            if is_first { Some((group, partition, finished)) } else { None }
-        })
+        // A later delivery finishes first if the transaction of an earlier one takes long.
+        let first_times = |mut processings: Vec<(u64, Moment)>| {
+            processings.sort();
+            processings.dedup_by_key(|(value, _)| *value);
+            let mut times = Vec::from_iter(processings.into_iter().map(|(_, at)| at));
+            times.sort();
+            times
+        };
+        all.into_iter().map(|(place, processings)| (place, first_times(processings))).collect()
     }
 
     /// The end of the time that groups have.

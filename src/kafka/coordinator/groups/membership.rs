@@ -153,25 +153,24 @@ impl Shard {
             return self.heartbeat_consumer_group(moment, request, ticket);
         }
 
-        let mut update =
-            self.begin_update(moment, &request.group_id.0).ok_or(ErrorCode::UnknownMemberId)?;
-        update.group.validate_member(&request.member_id, request.group_instance_id.as_ref())?;
-        if request.generation_id != update.group.generation {
+        let id = &request.group_id.0;
+        let group =
+            self.groups.get(id).and_then(Group::classic).ok_or(ErrorCode::UnknownMemberId)?;
+        group.validate_member(&request.member_id, request.group_instance_id.as_ref())?;
+        if request.generation_id != group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
 
-        let error_code = match update.group.state {
+        // A heartbeat renews only the session, so it is no update of the group. The member must
+        // still send SyncGroup in time (KAFKA-12890).
+        renew_session(&mut self.timers, moment, group, &request.member_id);
+        let error_code = match group.state {
             ClassicGroupState::Empty => ErrorCode::UnknownMemberId.code(),
-            ClassicGroupState::PreparingRebalance => {
-                update.reschedule_heartbeat(&request.member_id);
-                ErrorCode::RebalanceInProgress.code()
-            }
-            // A heartbeat renews only the session. The member must still send SyncGroup in time
-            // (KAFKA-12890).
+            ClassicGroupState::PreparingRebalance => ErrorCode::RebalanceInProgress.code(),
             ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
-                update.reschedule_heartbeat(&request.member_id);
-                let is_pending = update.group.pending_sync.contains(&request.member_id);
-                if is_pending && update.config.defects.has(Defect::HeartbeatCompletesSyncTimer) {
+                let is_pending = group.pending_sync.contains(&request.member_id);
+                if is_pending && self.config.defects.has(Defect::HeartbeatCompletesSyncTimer) {
+                    let mut update = self.begin_update(moment, id).expect("it was just found");
                     update.remove_pending_sync(&request.member_id);
                 }
                 0
@@ -374,6 +373,13 @@ impl Shard {
             config: &self.config,
             observations: &mut self.observations,
         })
+    }
+}
+
+fn renew_session(timers: &mut Timers, moment: Moment<'_>, group: &ClassicGroup, member: &StrBytes) {
+    if let Some(known) = group.members.get(member) {
+        let key = TimerKey::Heartbeat { group: group.id.clone(), member: member.clone() };
+        timers.set(key, moment.now + duration_of(known.session_timeout_ms));
     }
 }
 
@@ -968,9 +974,7 @@ impl GroupUpdate<'_> {
     }
 
     fn reschedule_heartbeat(&mut self, member: &StrBytes) {
-        if let Some(known) = self.group.members.get(member) {
-            self.schedule_heartbeat(member, duration_of(known.session_timeout_ms));
-        }
+        renew_session(self.timers, self.moment, self.group, member);
     }
 
     fn schedule_heartbeat(&mut self, member: &StrBytes, timeout: Duration) {

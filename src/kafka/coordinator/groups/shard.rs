@@ -41,6 +41,13 @@ pub(super) enum Group {
 }
 
 impl Group {
+    pub fn classic(&self) -> Option<&ClassicGroup> {
+        match self {
+            Group::Classic(group) => Some(group),
+            Group::Consumer(_) | Group::Share(_) => None,
+        }
+    }
+
     pub fn classic_mut(&mut self) -> Option<&mut ClassicGroup> {
         match self {
             Group::Classic(group) => Some(group),

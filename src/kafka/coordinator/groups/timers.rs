@@ -6,7 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 pub(super) type Timers = crate::timers::Timers<TimerKey>;
 
 /// The purpose of one of a shard's timers.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) enum TimerKey {
     /// The session of a classic member ends, or of one that has yet to join with its new id.
     Heartbeat {

@@ -28,7 +28,7 @@ impl runtime::Moment for Clock {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) enum Timer {
     CopyIdleSnapshots,
     Prune,

@@ -49,7 +49,7 @@ impl runtime::Moment for Moment<'_> {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) enum TimerKey {
     /// Checks open transactions for their timeout.
     Timeouts,

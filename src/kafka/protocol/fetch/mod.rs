@@ -10,6 +10,7 @@ mod response;
 pub mod session;
 
 use kafka_protocol::messages::TopicName;
+use kafka_protocol::protocol::StrBytes;
 pub use request::{FetchRequest, FollowerRequest, PartitionRequest};
 pub use response::{FetchResponse, PartitionResponse};
 use uuid::Uuid;
@@ -53,6 +54,8 @@ fn read_topic(reader: &mut Reader<'_>) -> (TopicName, Uuid) {
     if reader.version() <= 12 {
         (reader.get(), Uuid::nil())
     } else {
-        (TopicName::default(), reader.get())
+        // The default points to no memory, and glibc compares that very slowly with AVX-512.
+        let empty = StrBytes::from_static_str(&"-"[..0]);
+        (TopicName(empty), reader.get())
     }
 }

@@ -17,6 +17,7 @@ use faultline_trace::outcome::FiredFault;
 use faultline_verdict::{CheckedRun, Goal, Verdict};
 use faultline_world::Time;
 use faultline_world::sim::{DiskFault, Latency};
+use itertools::Itertools as _;
 
 use crate::{goal, with_only};
 
@@ -141,6 +142,7 @@ impl LabRun {
             })
         };
         let outage = outcome.timeline.outage_at_healing();
+        let first_processings = outcome.timeline.first_processings().into_values().flatten();
 
         LabRun {
             report,
@@ -149,7 +151,7 @@ impl LabRun {
             pinned: outcome.pinned.clone(),
             asked: outcome.asked.clone(),
             ended_at: outcome.ended_at,
-            processed: outcome.timeline.first_processings().map(|(.., at)| at.at).collect(),
+            processed: first_processings.map(|at| at.at).sorted().collect(),
             services: outcome
                 .services(variant)
                 .iter()

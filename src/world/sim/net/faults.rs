@@ -11,7 +11,7 @@ use crate::{ConnId, Time};
 
 impl Network {
     pub(in crate::sim) fn is_blocked(&self, from: MachineId, to: MachineId) -> bool {
-        self.links[from.index()][to.index()].is_blocked
+        self.link(from, to).is_some_and(|link| link.is_blocked)
     }
 
     /// Blocks a link, which holds both the packets in flight and those sent from now on.
@@ -31,7 +31,7 @@ impl Network {
             .extract(|due| due.at > now && travels_on(&due.what).is_some_and(is_on_link));
         let probes = self.probes.extract(|due| due.at > now && is_on_link(due.what));
 
-        let held = &mut self.links[from.index()][to.index()].held;
+        let held = &mut self.link_mut(from, to).held;
         held.extend(events.into_iter().filter_map(|due| {
             let to = travels_on(&due.what)?;
             Some(Held { at: due.at, to, packet: Packet::Event(due.what) })
@@ -47,11 +47,11 @@ impl Network {
     /// never overtake.
     pub(in crate::sim) fn unblock(&mut self, from: MachineId, to: MachineId) {
         let now = self.clock.now();
-        let link = &mut self.links[from.index()][to.index()];
+        let link = self.link_mut(from, to);
         link.is_blocked = false;
         let mut floors: BTreeMap<ConnId, Time> = BTreeMap::new();
         for Held { at, to: conn, packet } in std::mem::take(&mut link.held) {
-            let link = &mut self.links[from.index()][to.index()];
+            let link = self.link_mut(from, to);
             let again = if at > now {
                 at
             } else {
@@ -73,14 +73,15 @@ impl Network {
         to: MachineId,
         conditions: LinkConditions,
     ) {
-        let names = [&*self.machines[from.index()].name, &*self.machines[to.index()].name];
-        self.links[from.index()][to.index()].set_conditions(self.seed, names, conditions);
+        let seed = self.seed;
+        let [sender, receiver] = [from, to].map(|id| self.machine(id).name.clone());
+        self.link_mut(from, to).set_conditions(seed, [&sender, &receiver], conditions);
     }
 
     pub(in crate::sim) fn make_benign(&mut self) {
         self.config.link = LinkModel::default();
         self.config.links.clear();
-        for link in self.links.iter_mut().flatten() {
+        for link in self.links.iter_mut().flatten().flatten() {
             link.set_model(self.config.link);
         }
         for machine in &self.machines {
@@ -96,8 +97,10 @@ impl Network {
     pub(in crate::sim) fn heal(&mut self) {
         for from in self.machine_ids() {
             for to in self.machine_ids() {
-                self.set_conditions(from, to, LinkConditions::default());
-                self.unblock(from, to);
+                if self.link(from, to).is_some() {
+                    self.set_conditions(from, to, LinkConditions::default());
+                    self.unblock(from, to);
+                }
             }
         }
         if let Some(tap) = &mut self.tap {

@@ -52,12 +52,7 @@ impl Network {
             self.addresses.insert(address(id, 0), (id, true));
         }
 
-        let outgoing = (0..id.0).map(|to| self.new_link(id, MachineId(to))).collect();
-        self.links.push(outgoing);
-        for from in 0..=id.0 {
-            let link = self.new_link(MachineId(from), id);
-            self.links[from as usize].push(link);
-        }
+        self.links.push(Vec::new());
         id
     }
 
@@ -93,15 +88,17 @@ impl Network {
         }
     }
 
-    fn new_link(&self, from: MachineId, to: MachineId) -> Link {
-        let from = &*self.machine(from).name;
-        let to = &*self.machine(to).name;
-        let own = if self.config.links.is_empty() {
-            None
-        } else {
-            self.config.links.get(&(from.to_owned(), to.to_owned()))
-        };
-        Link::new(self.seed, [from, to], *own.unwrap_or(&self.config.link))
+    #[cold]
+    pub(super) fn add_link(&mut self, from: MachineId, to: MachineId) {
+        let names = [&*self.machine(from).name, &*self.machine(to).name];
+        let own = self.config.links.get(&(names[0].to_owned(), names[1].to_owned()));
+        let link = Link::new(self.seed, names, *own.unwrap_or(&self.config.link));
+
+        let outgoing = &mut self.links[from.index()];
+        if outgoing.len() <= to.index() {
+            outgoing.resize_with(to.index() + 1, || None);
+        }
+        outgoing[to.index()] = Some(link.into());
     }
 
     /// Powers the machine on and makes its next process the running one; it begins when the caller
@@ -229,7 +226,7 @@ impl Network {
         self.machines[id.index()].has_power = false;
         self.digest.record(Kind::PowerLost, id, [self.clock.now().as_nanos()]);
 
-        for link in &mut self.links[id.index()] {
+        for link in self.links[id.index()].iter_mut().flatten() {
             link.held.clear();
         }
         // The held packets may have included a FIN, so every closed end must answer the next probe

@@ -162,7 +162,7 @@ pub(super) struct Network {
     /// Every address that a machine has or had, and whether it leads there.
     addresses: BTreeMap<String, (MachineId, bool)>,
     /// By sender, then receiver.
-    links: Vec<Vec<Link>>,
+    links: Vec<Vec<Option<Box<Link>>>>,
     /// By connection id. Never freed: ids are not reused, and an end is small.
     ends: Vec<End>,
     /// Frames sent by an opener before it was connected.
@@ -232,7 +232,15 @@ impl Network {
     }
 
     pub(super) fn link_mut(&mut self, from: MachineId, to: MachineId) -> &mut Link {
-        &mut self.links[from.index()][to.index()]
+        if self.link(from, to).is_none() {
+            self.add_link(from, to);
+        }
+        self.links[from.index()][to.index()].as_mut().expect("it was just added")
+    }
+
+    /// Most pairs of machines never talk, so a link is `None` until it is first used.
+    pub(super) fn link(&self, from: MachineId, to: MachineId) -> Option<&Link> {
+        self.links[from.index()].get(to.index())?.as_deref()
     }
 
     /// Panics if no machine has this name: the supervisor names only what it added.
@@ -527,20 +535,20 @@ impl Network {
     /// Like [`Network::transmit`], with an extra delay of `lateness`.
     fn transmit_late(&mut self, to: ConnId, packet: Packet, lateness: Duration, now: Time) {
         let End { machine: from, last_arrival: last_heard, .. } = *self.end(peer(to));
-        let end = &mut self.ends[to.0 as usize];
-        let link = &mut self.links[from.index()][end.machine.index()];
-        if link.has_forgotten(last_heard.max(end.last_arrival), now) {
+        let End { machine: receiver, last_arrival, .. } = *self.end(to);
+        let link = self.link_mut(from, receiver);
+        if link.has_forgotten(last_heard.max(last_arrival), now) {
             return;
         }
 
-        let at = link.arrival(now, to, &packet, lateness).max(end.last_arrival);
+        let at = link.arrival(now, to, &packet, lateness).max(last_arrival);
         assert!(at >= now, "nothing arrives before it is sent");
-        end.last_arrival = at;
         if link.is_blocked {
             link.hold(Held { at, to, packet });
         } else {
             self.enqueue(to, packet, at);
         }
+        self.end_mut(to).last_arrival = at;
     }
 
     /// Hands a packet to its receiver: to the process if the end is open, to the kernel otherwise.

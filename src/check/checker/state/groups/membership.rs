@@ -1,6 +1,6 @@
 //! The members of each group: what they subscribe to, and which generation they have joined.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{CoordinatorEpoch, DELETED_GENERATION, DeliveryGuarantee, Group, Groups};
@@ -81,11 +81,10 @@ impl Groups {
             group.stored.remove(member);
             group.forget_suspicions(member);
 
-            let had_joined = group.joined.remove(member).is_some();
-            if had_joined {
+            if let Some(joined) = group.joined.remove(member) {
                 group.away.insert(member.to_owned());
+                group.forget_id(&joined.id);
             }
-            group.list_ids();
         }
     }
 
@@ -223,21 +222,18 @@ impl Group {
             unstored_from: Some(coordinator.map_or(LeaderEpoch::NONE, |(_, epoch)| epoch)),
             is_new_id: self.joined.contains_key(member),
         };
-        self.joined.insert(member.to_owned(), joined);
-        self.list_ids();
+        if let Some(former) = self.joined.insert(member.to_owned(), joined) {
+            self.forget_id(&former.id);
+        }
+        for topic in self.present.get(member).into_iter().flat_map(|it| &it.topics) {
+            Arc::make_mut(self.ids_by_topic.entry(*topic).or_default()).insert(id.to_owned());
+        }
     }
 
-    /// Rebuilds `ids_by_topic` after a change of the members.
-    fn list_ids(&mut self) {
-        let mut by_topic: BTreeMap<Name, BTreeSet<String>> = BTreeMap::new();
-        for (member, Joined { id, .. }) in &self.joined {
-            let Some(subscription) = self.present.get(member) else { continue };
-            for topic in &subscription.topics {
-                by_topic.entry(*topic).or_default().insert(id.clone());
-            }
+    fn forget_id(&mut self, id: &str) {
+        for ids in self.ids_by_topic.values_mut().filter(|ids| ids.contains(id)) {
+            Arc::make_mut(ids).remove(id);
         }
-        self.ids_by_topic =
-            by_topic.into_iter().map(|(topic, ids)| (topic, Arc::new(ids))).collect();
     }
 
     fn forget_suspicions(&mut self, member: &str) {
