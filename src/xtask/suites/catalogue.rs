@@ -560,6 +560,12 @@ const RELEASE: &[Suite] = &[
         steps: &["tests/suites/packages/crates"],
     },
     Suite {
+        name: "from-git",
+        about: "the program of `cargo install --git` gives the same digests outside the checkout",
+        needs: &["python3"],
+        steps: &["tests/suites/packages/from-git $FAULTLINE"],
+    },
+    Suite {
         name: "workflow",
         about: "the workflows are valid",
         needs: &["go"],
