@@ -210,9 +210,7 @@ fn merge_campaign(
     let mut tables = incidents::play(campaign, args.jobs, &shown);
     incidents::confirm(&mut tables);
     let of_incidents = incidents::signatures(&tables);
-    if campaign.has_copy() {
-        campaign.confirm(&mut tally, &of_incidents);
-    }
+    campaign.confirm(&mut tally, &of_incidents);
 
     let mut found = Vec::from_iter(&tally.found);
     found.retain(|found| !of_incidents.contains(&found.failure.signature));

@@ -8,9 +8,9 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
-use faultline_experiment::Workers;
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::runs_started;
+use faultline_trial::Workers;
 use indicatif::{
     FormattedDuration, MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle,
 };

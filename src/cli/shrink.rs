@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
-use faultline_fuzz::single;
 use faultline_run_report::folder::OutputFolder;
 use faultline_run_report::{CheckedRun, Expectations, SCHEMA, Verdict};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use faultline_search_report::found::{self, Origin};
 use faultline_trial::failure::failure_of;
+use faultline_trial::single;
 use serde::Serialize;
 
 use super::{Choice, Exit, RunFormat, inform, to_json};

@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex};
 
 use faultline_checker::{Failure, FailureKind, RunOutcome, Signature};
 use faultline_fuzz::shrink::{fewest_faults, unexpected_in};
-use faultline_fuzz::{reparsed, single};
 use faultline_run_report::{CheckedRun, Detail, Look, human};
-use faultline_runner::pool::{self, lock};
+use faultline_runner::pool::{cores, lock};
 use faultline_runner::programs::Programs;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Workload, render};
 pub use faultline_trace::outcome::Content as Record;
 use faultline_trace::outcome::Contents;
+use faultline_trial::{Workers, reparsed, single};
 
 use crate::Run;
 use crate::saved::target_dir;
@@ -117,7 +117,7 @@ impl Test {
             let mut seeds = lock(&seeds);
             if lock(&failed).is_empty() { seeds.next() } else { None }
         };
-        pool::for_each(pool::cores(), next, |seed| {
+        Workers::new(cores()).run_all(next, |seed| {
             let fails = |variant: &usize| {
                 let outcome = self.outcome(&self.own.inner, *variant, seed);
                 self.failure(&self.own.inner, *variant, &outcome).is_some()

@@ -229,7 +229,7 @@ impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A chosen variant is written without the matrix that it came from.
         let is_chosen = self.inner.variants.len() == 1;
-        let chosen = if is_chosen { faultline_fuzz::single(&self.inner, 0) } else { None };
+        let chosen = if is_chosen { faultline_trial::single(&self.inner, 0) } else { None };
         f.write_str(&faultline_scenario::render(chosen.as_ref().unwrap_or(&self.inner), &[]))
     }
 }

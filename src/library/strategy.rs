@@ -1,7 +1,7 @@
 //! Strategies that draw whole scenarios for proptest, and shrink them with the fuzzer's shrinker.
 
-use faultline_fuzz::single;
 use faultline_fuzz::strategy::{Drawn, Scenarios, Schedules};
+use faultline_trial::single;
 use proptest::prelude::*;
 use proptest::sample::Index;
 

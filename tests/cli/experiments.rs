@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use faultline_fuzz::{reparsed, single};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Comparison, Scenario, find_files, load, read_text, render};
 use faultline_testkit::spread_sample;
+use faultline_trial::{reparsed, single};
 use regex::Regex;
 use serde_json::Value;
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use faultline_checker::Signature;
-use faultline_experiment::{Budget, Original, Resources, Workers, has_harm, investigate};
+use faultline_experiment::{Budget, Original, Resources, has_harm, investigate};
 use faultline_fuzz::campaign::{Campaign, Found, Tally};
 use faultline_fuzz::own::incidents::Table;
 use faultline_run_report::CheckedRun;
@@ -20,6 +20,7 @@ use faultline_scenario::escape::printable_path;
 use faultline_scenario::{SavedScenario, Scenario, render};
 use faultline_search_report::campaign::{FailureReport, FixReport, as_drawn};
 use faultline_search_report::found;
+use faultline_trial::Workers;
 
 use super::{FuzzArgs, fix, incidents, keep_page};
 use crate::run::below;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use faultline_experiment::{Progress, Repaired, Workers, repair_table};
+use faultline_experiment::{Progress, Repaired, repair_table};
 use faultline_fuzz::own::UserScenario;
 use faultline_fuzz::own::incidents::Table;
 use faultline_run_report::files::save_confirmation;
@@ -11,6 +11,7 @@ use faultline_run_report::set_options;
 use faultline_scenario::Scenario;
 use faultline_scenario::escape::{printable, shell_word};
 use faultline_search_report::campaign::FixReport;
+use faultline_trial::Workers;
 
 use crate::inform;
 

@@ -287,7 +287,7 @@ fn jobs_for(campaign: &Campaign, args: &FuzzArgs) -> Option<u16> {
     let scenario = campaign.scenario(args.first_seed());
     length::warn(&scenario);
     let trials = Trials::up_to(&scenario.variants[0]);
-    let Some(copy) = trials.played(&scenario).filter(|_| trials.is_on_copy()) else {
+    let Some(copy) = trials.copy_of(&scenario) else {
         return Some(memory::fitting_jobs([(&scenario, 0)], args.jobs));
     };
 
@@ -342,39 +342,22 @@ fn search(
     args: &FuzzArgs,
     jobs: usize,
 ) -> anyhow::Result<Exit> {
-    let mut part = part(args, incidents::signatures(failures.tables).len(), jobs);
+    let known = incidents::signatures(failures.tables);
+    let part = part(args, known.len(), jobs);
     let stop = stop_on_signal();
     let progress = Progress::new(false);
 
-    // The failure of a copy counts only when it has recurred at full size.
-    let has_copy = campaign.has_copy();
-    if has_copy && part.failures_max > 0 {
-        part.failures_max = usize::MAX;
-    }
     let show = |tally: &Tally| {
         progress.show(tally);
-        if !has_copy {
-            failures.add(tally);
-        }
+        failures.add(tally);
     };
-    let interrupted = |mut tally: Tally| {
-        if has_copy {
-            tally.found.clear();
-        }
-        conclude(campaign, &tally, failures, args)
-    };
-    let mut tally = interrupt::watch(
-        || campaign::run(campaign, &part, stop, show, |_| ()),
-        || interrupted(progress.tally()),
-    );
+    let interrupted = || conclude(campaign, &progress.tally(), failures, args);
+    let mut tally =
+        interrupt::watch(|| campaign::run(campaign, &part, stop, show, |_| ()), interrupted);
     progress.end();
 
-    if has_copy {
-        let unconfirmed = tally.clone();
-        let known = incidents::signatures(failures.tables);
-        interrupt::watch(|| campaign.confirm(&mut tally, &known), || interrupted(unconfirmed));
-        failures.add(&tally);
-    }
+    interrupt::watch(|| campaign.confirm(&mut tally, &known), interrupted);
+    failures.add(&tally);
 
     let report = || conclude(campaign, &tally, failures, args);
     if !args.no_shrink {
@@ -516,12 +499,15 @@ fn run_shard(
         let tally = Tally::sum(blocks);
         let failing = tally.failing_runs();
         let found = tally.found.len();
-        let known = if tally.known.is_empty() {
-            String::new()
-        } else {
-            format!(", known defects: {}", tally.known.len())
-        };
-        format!("{} runs, {failing} failing, distinct failures: {found}{known}", tally.runs)
+        let mut line =
+            format!("{} runs, {failing} failing, distinct failures: {found}", tally.runs);
+        if !tally.unconfirmed.is_empty() {
+            line += &format!(", unconfirmed ones: {}", tally.unconfirmed.len());
+        }
+        if !tally.known.is_empty() {
+            line += &format!(", known defects: {}", tally.known.len());
+        }
+        line
     })
 }
 

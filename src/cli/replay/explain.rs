@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use faultline_experiment::{Budget, Original, Resources, Workers, has_harm, investigate};
+use faultline_experiment::{Budget, Original, Resources, has_harm, investigate};
 use faultline_explanation::{Explanation, Wanted, first_of_each};
 use faultline_run_report::{
     Answer, AnswerJson, CheckedRun, Experiment, Fix, all_clear, answer, explanations, is_harmless,
     run_name, write_tried,
 };
 use faultline_scenario::Scenario;
+use faultline_trial::Workers;
 use indexmap::IndexMap;
 use serde::Serialize;
 

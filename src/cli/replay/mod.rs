@@ -17,13 +17,13 @@ use std::sync::{Arc, Mutex};
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use faultline_checker::RunOutcome;
-use faultline_experiment::Workers;
 use faultline_explanation::Wanted;
 use faultline_run_report::{CheckedRun, SCHEMA, count, markdown};
 use faultline_runner::export::records;
 use faultline_runner::pool::{in_order, lock};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Shipped};
+use faultline_trial::Workers;
 use itertools::Itertools as _;
 
 use self::compare::Problem;

@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use faultline_checker::RunOutcome;
 use faultline_compare::baseline::Scope;
 use faultline_experiment::{
-    Budget, Original, Resources, SlowFile, Sweep, Workers, confirm, has_failed_program, has_harm,
+    Budget, Original, Resources, SlowFile, Sweep, confirm, has_failed_program, has_harm,
     investigate, investigate_all_seeds, investigate_programs,
 };
 use faultline_run_report::files::{self, Kept};
@@ -29,6 +29,7 @@ use faultline_runner::results::Reference;
 use faultline_runner::run::{RunOptions, records_of, run_one, scheduled_length};
 use faultline_scenario::escape::shell_word;
 use faultline_scenario::{SavedScenario, Scenario, ScenarioError, Shipped};
+use faultline_trial::Workers;
 use itertools::Itertools as _;
 use tracing::level_filters::LevelFilter;
 

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use faultline_experiment::{FailingSeed, SlowFile, Workers, try_seeds};
+use faultline_experiment::{FailingSeed, SlowFile, try_seeds};
 use faultline_run_report::CheckedRun;
 use faultline_run_report::files::SLOW_LINKS;
 use faultline_runner::pool::lock;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::SavedScenario;
+use faultline_trial::Workers;
 
 use super::{Details, Shown, Writer};
 use crate::{interrupt, pool};

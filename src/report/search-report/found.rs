@@ -11,10 +11,11 @@ use faultline_run_report::{
 };
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Axis, Comparison, DEFECTS_AXIS, Expectation, Scenario};
+use faultline_trial::reparsed;
 use itertools::Itertools as _;
 
+use faultline_fuzz::Profile;
 use faultline_fuzz::shrink::Shrunk;
-use faultline_fuzz::{Profile, reparsed};
 
 /// The look of a comment in the file.
 const LOOK: Look = Look::plain(112);

@@ -319,6 +319,7 @@ fn trial(
         for run in workers.map(&seeds, |seed| campaign.try_seed(*seed)) {
             tally.add(run);
         }
+        campaign.confirm(&mut tally, &BTreeSet::new());
 
         let is_complete = campaign.gap(&tally, tables).is_none() || tally.runs >= FURTHER_MAX;
 
@@ -330,7 +331,6 @@ fn trial(
         step = FURTHER_STEP;
     }
 
-    tally.sort();
     for case in tally.found.iter().filter_map(|found| campaign.case(found)) {
         trial.add(&case, None);
     }

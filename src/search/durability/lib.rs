@@ -250,8 +250,7 @@ impl Plan {
         let full = base.clone();
         let trials = Trials::up_to(&full.variants[0]);
         if demand.is_none()
-            && trials.is_on_copy()
-            && let Some(small) = trials.played(&full)
+            && let Some(small) = trials.copy_of(&full)
         {
             let rate = rate(&small.variants[0]);
             base.variants = small.variants;
@@ -358,7 +357,7 @@ impl Plan {
         variant.workloads = vec![producer];
 
         SETTINGS[setting].apply(variant);
-        faultline_fuzz::single(&small, 0).expect("a part of a valid scenario is valid")
+        faultline_trial::single(&small, 0).expect("a part of a valid scenario is valid")
     }
 
     /// The scenario of a cell, and the text of its file. The seed draws its moments.

@@ -192,7 +192,7 @@ fn without_readers(scenario: &Scenario) -> Scenario {
         variant.cluster.client_racks.remove(&reader.name);
     }
     variant.expect.retain(|expected| expected.group.is_none());
-    faultline_fuzz::single(&fewer, 0).unwrap_or_else(|| scenario.clone())
+    faultline_trial::single(&fewer, 0).unwrap_or_else(|| scenario.clone())
 }
 
 fn forbid_unclean_elections(variant: &mut Variant) {

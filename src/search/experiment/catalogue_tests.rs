@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use faultline_fuzz::shrink::without;
-use faultline_fuzz::{Profile, campaign, reparsed};
+use faultline_fuzz::{Profile, campaign};
 use faultline_protocol::defect::Defects;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Variant, find_files, parse, render};
 use faultline_statement::Mode;
+use faultline_trial::reparsed;
 use faultline_verdict::FixKind;
 
 use super::*;

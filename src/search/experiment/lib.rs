@@ -39,7 +39,6 @@ mod survey;
 use edit::File;
 use faultline_explanation::Harm;
 use faultline_scenario::Scenario;
-pub use faultline_trial::Workers;
 use faultline_trial::goal;
 pub use faultline_trial::lab::{Budget, Original, Resources, Sweep};
 use faultline_trial::lab::{Case, Lab, Spent, Subject};

@@ -145,6 +145,15 @@ impl<Case: Copy> Part<Case> {
             return true;
         }
 
+        // A subject that needs the later value has the later limits too.
+        self.of_subjects.retain(|(subject, _)| match subject {
+            View::Topic(topic) => !new.topics.iter().any(|it| **it == **topic),
+            View::Group(group) => {
+                !new.groups.is_empty() && !new.groups.iter().any(|it| **it == **group)
+            }
+            View::Cluster(_) => false,
+        });
+
         // Whoever has the earlier value gets the later one too, so that a key has one value.
         new.topics.append(&mut own.topics);
         if own.groups.is_empty() || new.groups.is_empty() {

@@ -12,8 +12,7 @@
 //! For example, `faultline fuzz` handles seed 7 like this:
 //!
 //! 1. The [`Campaign`](campaign::Campaign) draws a scenario from the seed and its [`Profile`].
-//! 2. A [`FuzzedRun`](rules::hunt::FuzzedRun) runs that scenario, and the checker finds a broken
-//!    rule.
+//! 2. It runs that scenario, and the checker finds a broken rule.
 //! 3. The [`Tally`](campaign::Tally) counts the seed under the signature of that failure.
 //! 4. After the campaign, the shrinker removes faults and settings for as long as the signature
 //!    stays the same. The result is a [`Shrunk`](shrink::Shrunk) scenario.
@@ -33,7 +32,6 @@ pub mod shard;
 pub mod shrink;
 pub mod strategy;
 
-pub use faultline_trial::{reparsed, single};
 use serde::{Deserialize, Serialize};
 
 /// The lowest seed that means a variation.

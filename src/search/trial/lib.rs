@@ -4,13 +4,14 @@
 //! This crate must not know which scenarios are worth a run. Begin reading at `trial.rs`.
 //!
 //! A [`Trial`] checks one scenario by its expectations. It has passed, has failed, or is
-//! unconfirmed, because only a small `copy` has broken a limit on waiting. [`Changes`] says which
-//! limits still mean something after a search has altered the load or the links. The [`lab`] plays
-//! the many seeds of an experiment within a budget, towards a [`goal`]. Both run on
-//! [`Workers`].
+//! unconfirmed, because only a small `copy` has broken a limit on waiting. [`confirm`] settles
+//! that. [`Changes`] says which limits still mean something after a search has altered the load or
+//! the links. The [`lab`] plays the many seeds of an experiment within a budget, towards a
+//! [`goal`]. Both run on [`Workers`].
 
 mod cell;
 mod changes;
+mod confirmation;
 mod copy;
 pub mod failure;
 pub mod goal;
@@ -24,6 +25,7 @@ use faultline_scenario::Scenario;
 
 pub use self::cell::Cell;
 pub use self::changes::{Changes, NotApplicable};
+pub use self::confirmation::confirm;
 pub use self::copy::{Effort, with_slow_links};
 pub use self::trial::{Case, Status, Trial, Trials};
 pub use self::workers::Workers;

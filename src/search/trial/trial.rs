@@ -48,7 +48,7 @@ struct Run {
     scenario: Scenario,
     report: CheckedRun,
     failure: Option<Failure>,
-    known_defects: Vec<String>,
+    known_defects: BTreeSet<&'static str>,
     /// It breaks a rule only because of known defects of its release.
     needs_known_defect: bool,
 }
@@ -92,6 +92,11 @@ impl Trials {
         }
     }
 
+    /// The small copy of a draft. `None` if it is played as it is.
+    pub fn copy_of(&self, draft: &Scenario) -> Option<Scenario> {
+        reparsed(&self.copy.as_ref()?.apply(draft))
+    }
+
     /// The scenario at full size with the seed and the faults of a `played` one.
     pub fn with_faults_of(&self, whole: &Scenario, played: &Scenario) -> Scenario {
         let mut changed = Scenario { seed: played.seed, ..whole.clone() };
@@ -109,6 +114,26 @@ impl Trials {
         self.play_from(Class::Bug, draft, changes)
     }
 
+    /// Plays a scenario, if need be also at full size, and returns its certain failure.
+    pub fn failure_of(&self, draft: &Scenario, changes: Changes) -> Option<Case> {
+        let (mut trial, _) = self.play(draft, changes)?;
+        if trial.status() == Status::Unconfirmed {
+            trial.confirm();
+        }
+        trial.confirmed_case()
+    }
+
+    /// The scenario whose run decides whether a draft fails. That takes a run only if it has a copy.
+    pub fn deciding(&self, draft: &Scenario, changes: Changes) -> Option<Scenario> {
+        if !self.is_on_copy() {
+            return Some(draft.clone());
+        }
+
+        let (trial, _) = self.play(draft, changes)?;
+        let case = trial.cases().into_iter().next();
+        Some(case.map_or_else(|| trial.scenario().clone(), |case| case.scenario))
+    }
+
     fn play_from(
         &self,
         least: Class,
@@ -118,27 +143,26 @@ impl Trials {
         let played = self.played(draft)?;
         let outcome = run_one(&played, 0, played.seed, RunOptions::default());
         let run = Run::of(&played, &outcome, changes, least);
+        if !self.is_on_copy() {
+            return Some((Trial::at_full_size(run, changes, least), outcome));
+        }
 
-        let mut trial = Trial {
+        let has_harm = run.failed().iter().any(|cell| cell.forbids_harm);
+        let has_bug = run.failure.as_ref().is_some_and(|failure| !is_no_bug(failure));
+        let mut harm_on_copy = None;
+        if has_harm || has_bug {
+            harm_on_copy = Run::of(&with_only_harm(&played), &outcome, changes, least).failure;
+        }
+
+        let trial = Trial {
             trials: self.clone(),
             changes,
             least,
-            whole: Some(played.clone()),
-            on_copy: None,
-            harm_on_copy: None,
+            whole: reparsed(draft),
+            on_copy: Some(run),
+            harm_on_copy,
             at_full_size: None,
         };
-        if self.is_on_copy() {
-            let has_harm = run.failed().iter().any(|cell| cell.forbids_harm);
-            if has_harm || run.failure.as_ref().is_some_and(|failure| !is_no_bug(failure)) {
-                let only = with_only_harm(&played);
-                trial.harm_on_copy = Run::of(&only, &outcome, changes, least).failure;
-            }
-            trial.whole = reparsed(draft);
-            trial.on_copy = Some(run);
-        } else {
-            trial.at_full_size = Some(run);
-        }
         Some((trial, outcome))
     }
 }
@@ -149,6 +173,23 @@ impl Trial {
         let played = Trials::AT_FULL_SIZE.play_from(Class::KnownDefect, own, Changes::default());
         let (trial, outcome) = played.expect("it was read from a file");
         (Trial { trials: Trials::up_to(&own.variants[0]), ..trial }, outcome)
+    }
+
+    /// Checks a run that its caller has made of this very scenario.
+    pub fn of_run(scenario: &Scenario, outcome: &RunOutcome, changes: Changes) -> Trial {
+        Trial::at_full_size(Run::of(scenario, outcome, changes, Class::Bug), changes, Class::Bug)
+    }
+
+    fn at_full_size(run: Run, changes: Changes, least: Class) -> Trial {
+        Trial {
+            trials: Trials::AT_FULL_SIZE,
+            changes,
+            least,
+            whole: Some(run.scenario.clone()),
+            on_copy: None,
+            harm_on_copy: None,
+            at_full_size: Some(run),
+        }
     }
 
     /// The scenario that a search edits for [`Trial::again`].
@@ -181,6 +222,22 @@ impl Trial {
         &self.first().report
     }
 
+    /// The known defects that have broken an expectation or a rule in its first run.
+    pub fn known_defects(&self) -> &BTreeSet<&'static str> {
+        &self.first().known_defects
+    }
+
+    /// Its certain failure, or else the unconfirmed one.
+    pub fn failure(&self) -> Option<&Failure> {
+        let at_full_size = self.at_full_size.as_ref().and_then(|run| run.failure.as_ref());
+        let unconfirmed = self.doubtful_copy().and_then(|copy| copy.failure.as_ref());
+        at_full_size.or(self.harm_on_copy.as_ref()).or(unconfirmed)
+    }
+
+    pub fn confirmed_case(&self) -> Option<Case> {
+        self.cases().into_iter().find(|case| case.is_confirmed)
+    }
+
     fn first(&self) -> &Run {
         self.on_copy.as_ref().or(self.at_full_size.as_ref()).expect("it has run")
     }
@@ -193,7 +250,7 @@ impl Trial {
         if is_doubtful && self.at_full_size.is_none() { Some(copy) } else { None }
     }
 
-    /// By how many thousandths the copy has missed a limit, if [`Trial::confirm`] could confirm
+    /// By how many thousandths the copy has missed a limit, if a run at full size could confirm
     /// that.
     pub fn unconfirmed_excess(&self) -> Option<i64> {
         let failed = self.doubtful_copy().filter(|_| self.whole.is_some())?.failed();
@@ -202,7 +259,7 @@ impl Trial {
     }
 
     /// Repeats it at full size, if only its copy has broken some limit.
-    pub fn confirm(&mut self) {
+    pub(crate) fn confirm(&mut self) {
         if self.doubtful_copy().is_some()
             && let Some(whole) = &self.whole
         {
@@ -211,8 +268,13 @@ impl Trial {
         }
     }
 
+    /// Whether it has run on a copy, and again at full size.
+    pub fn was_repeated(&self) -> bool {
+        self.on_copy.is_some() && self.at_full_size.is_some()
+    }
+
     pub fn has_failed_only_on_copy(&self) -> bool {
-        self.on_copy.is_some() && self.at_full_size.is_some() && self.status() == Status::Passed
+        self.was_repeated() && self.status() == Status::Passed
     }
 
     /// Its failures, with the certain ones first. A copy can have two, because its harm to records
@@ -285,7 +347,7 @@ impl Run {
 
         let causes = report.conclusion.expectations.iter().flat_map(|it| &it.known_defects);
         let names = causes.map(|cause| cause.name()).chain(of_release.iter().map(|it| it.name()));
-        let known_defects = BTreeSet::from_iter(names).into_iter().map(str::to_owned).collect();
+        let known_defects = names.collect();
         let needs_known_defect = !of_release.is_empty();
         Run { scenario: scenario.clone(), report, failure, known_defects, needs_known_defect }
     }
@@ -307,7 +369,7 @@ impl Run {
             is_confirmed: true,
             is_on_slow_links: changes.has_slow_links,
             failed: self.failed(),
-            known_defects: self.known_defects.clone(),
+            known_defects: self.known_defects.iter().map(ToString::to_string).collect(),
             is_harmless_defect: self.needs_known_defect
                 && self.cells().iter().all(|cell| cell.passed == Some(true)),
         })

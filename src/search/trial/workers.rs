@@ -33,8 +33,16 @@ impl Workers {
     /// Starts the tasks from 0 on in their order, and waits for all of them.
     pub fn run(&self, tasks: usize, work: &(dyn Fn(usize) + Sync)) {
         let waiting = Mutex::new(0..tasks);
-        let next = || lock(&waiting).next();
-        for_each(self.jobs.min(tasks), next, |task| {
+        self.run_on(self.jobs.min(tasks), || lock(&waiting).next(), work);
+    }
+
+    /// Does each task that `next` returns. A thread ends when it gets none.
+    pub fn run_all<T>(&self, next: impl Fn() -> Option<T> + Sync, work: impl Fn(T) + Sync) {
+        self.run_on(self.jobs, next, work);
+    }
+
+    fn run_on<T>(&self, jobs: usize, next: impl Fn() -> Option<T> + Sync, work: impl Fn(T) + Sync) {
+        for_each(jobs, next, |task| {
             work(task);
             self.finished_trials.fetch_add(1, Ordering::Relaxed);
         });

@@ -7,16 +7,17 @@ use std::time::Duration;
 use faultline_checker::RunOutcome;
 use faultline_experiment::{self as experiment, investigate};
 use faultline_explanation::{Wanted, explain};
+use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::{Campaign, Found};
 use faultline_fuzz::own::UserScenario;
 use faultline_fuzz::shrink::{Budget, Shrunk, shrink, unexpected};
-use faultline_fuzz::{Profile, single};
 use faultline_protocol::observe::LogStartReason;
 use faultline_run_report::{CheckedRun, Harm, Language, headline, tried};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, parse};
 use faultline_search_report::found::{self, Origin};
 use faultline_statement::{Fact, Mode};
+use faultline_trial::single;
 
 const LAST_REPLICA: &str = r#"# With min.insync.replicas=2 no payment is lost (KIP-966).
 cluster = { brokers = 3, config = { "min.insync.replicas" = 2 } }

@@ -25,7 +25,7 @@ fn read(text: &str) -> Scenario {
 
 /// Runs a variant, which must pass the checker, the cross-check and the verifier.
 fn checked(scenario: &Scenario, variant: usize) -> CheckedRun {
-    let scenario = faultline_fuzz::single(scenario, variant).expect("it is valid");
+    let scenario = faultline_trial::single(scenario, variant).expect("it is valid");
     let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
     let report = CheckedRun::of(&scenario, 0, &outcome);
     let failure = examine(&outcome)

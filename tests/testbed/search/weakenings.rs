@@ -10,7 +10,6 @@ use std::fmt::Write as _;
 use faultline_config::{Scope, canonical_name};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row};
-use faultline_fuzz::reparsed;
 use faultline_run_report::{CheckedRun, FixKind, Language};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
@@ -18,6 +17,7 @@ use faultline_scenario::CommitStyle::After;
 use faultline_scenario::{Role, Scenario, render, with_overrides};
 use faultline_testkit::spread_sample;
 use faultline_trial::Case;
+use faultline_trial::reparsed;
 use itertools::Itertools as _;
 
 use crate::explain::laws::service_of;

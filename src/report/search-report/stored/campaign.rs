@@ -47,6 +47,8 @@ struct StoredScenario {
 pub struct StoredTally {
     runs: u64,
     found: Vec<Found>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unconfirmed: Vec<Found>,
     #[serde(default)]
     known: BTreeMap<String, Known>,
     tested: Option<Tested>,
@@ -103,7 +105,9 @@ impl StoredCampaign {
         known: Option<&BTreeSet<String>>,
     ) -> Summary {
         let mut tally = Tally::default();
-        for StoredTally { runs, found, known, tested } in blocks.cloned() {
+        for StoredTally { runs, mut found, unconfirmed, known, tested } in blocks.cloned() {
+            // Only their own build could confirm these, so they must not pass.
+            found.extend(unconfirmed);
             tally.add(Tally { runs, found, known, tested, ..Tally::default() });
         }
         tally.sort();

@@ -32,6 +32,8 @@ impl List<'_> {
     /// The witnesses of a later round have the earlier list, so they can only judge its new parts.
     /// They also show that the earlier runs have missed some need, so those parts stay wide.
     fn drop_needless_parts(&mut self) {
+        let worst = &are_worst(&Vec::from_iter(self.witnesses.iter().map(|it| &it.trial)));
+
         // A part may be there only because a later one requires it, as idempotence does `acks=all`.
         for nth in (0..self.parts.len()).rev() {
             if self.parts[nth].case < self.earlier_witnesses {
@@ -39,19 +41,19 @@ impl List<'_> {
             }
 
             let fewer = self.parts.without(nth);
-            let Some((witness, limits)) = self.first_to_fail(&fewer, nth, None) else {
+            let Some((witness, limits)) = self.first_to_fail(&fewer, nth, None, worst) else {
                 self.parts = fewer;
                 continue;
             };
             if self.earlier_witnesses == 0 {
                 self.parts[nth].case = witness;
                 self.parts[nth].limits = limits;
-                self.drop_needless_subjects(nth);
+                self.drop_needless_subjects(nth, worst);
             }
         }
     }
 
-    fn drop_needless_subjects(&mut self, nth: usize) {
+    fn drop_needless_subjects(&mut self, nth: usize, worst: &[bool]) {
         let variant = self.file.variant();
         let subjects = self.parts[nth].subjects(variant);
 
@@ -70,7 +72,7 @@ impl List<'_> {
             let alike = || subjects.iter().filter(|other| is_alike(subject, other));
             let without = |parts: Parts<usize>, it: &View| parts.without_subject(nth, *it, variant);
             let Some(fewer) = alike().try_fold(self.parts.clone(), without) else { continue };
-            match self.first_to_fail(&fewer, nth, Some(*subject)) {
+            match self.first_to_fail(&fewer, nth, Some(*subject), worst) {
                 Some((_, limits)) => {
                     self.parts[nth].of_subjects.extend(alike().map(|it| (*it, limits.clone())));
                 }
@@ -80,16 +82,16 @@ impl List<'_> {
     }
 
     /// A witness that breaks some limit only with `fewer` parts, and those limits. It plays the
-    /// witness of the `nth` part, and then the worst others that have broken its limits, if need be
-    /// for one `subject`.
+    /// witness of the `nth` part, and then the `worst` others that have broken its limits, if need
+    /// be for one `subject`.
     fn first_to_fail(
         &self,
         fewer: &Parts<usize>,
         nth: usize,
         subject: Option<View>,
+        worst: &[bool],
     ) -> Option<(usize, Vec<BrokenLimit>)> {
         let part = &self.parts[nth];
-        let worst = are_worst(&Vec::from_iter(self.witnesses.iter().map(|it| &it.trial)));
         let is_alike = |&index: &usize| {
             let has_broken = self.witnesses[index].has_broken(&part.limits, subject);
             index != part.case && worst[index] && has_broken

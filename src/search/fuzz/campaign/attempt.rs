@@ -1,34 +1,40 @@
 //! Runs and checks one seed of a campaign.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_checker::{
-    Cause, CheckResult, Class, Failure, Guarantee, Guaranteed, RunOutcome, examine_all,
+    Cause, CheckResult, Checker, Failure, Guarantee, Guaranteed, RunOutcome, examine_all,
 };
-use faultline_protocol::defect::Defects;
+use faultline_protocol::defect::{Asked, Defects};
 use faultline_scenario::Scenario;
 use faultline_trace::outcome::End;
-use faultline_trial::known;
+use faultline_trial::{Status, Trial};
 use faultline_verdict::CheckedRun;
 
 use super::modes::Modes;
 use super::{Campaign, EXPLAINS_EVERY};
-use crate::coverage::Points;
+use crate::coverage::{self, Points};
 use crate::features::Features;
 use crate::generate;
 use crate::own::tested::Tested;
 use crate::rules::cross_check::{self, Explained};
-use crate::rules::decisions::Decisions;
-use crate::rules::hunt::FuzzedRun;
+use crate::rules::decisions::{self, Decisions};
+use crate::rules::hunt::known_causes;
+
+/// Counting the records under each guarantee needs an index of all records, so a campaign takes a
+/// sample.
+const COUNTS_GUARANTEES_EVERY: u64 = 4;
 
 /// The result of one seed.
+#[derive(Default)]
 pub(super) struct Attempt {
     /// It is empty if the run cannot be varied.
     pub decisions: Decisions,
     pub features: Option<Features>,
     /// With defects, only a failure that they cause.
     pub failure: Option<Failure>,
+    /// The failure is that of an [unconfirmed](Status::Unconfirmed) trial.
+    pub is_unconfirmed: bool,
     pub known: BTreeSet<&'static str>,
     pub guarantees: BTreeMap<Guarantee, Guaranteed>,
     pub explained: Explained,
@@ -38,104 +44,137 @@ pub(super) struct Attempt {
 }
 
 pub(super) fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
-    let last = Cell::new(Observed::default());
-    let last_modes = Cell::new(Modes::default());
-    let trial = |defects| {
-        FuzzedRun::run(
-            || {
-                let whole = campaign.scenario_with(defects, seed);
-                let trials = campaign.trials(&whole);
-                if trials.is_on_copy() { trials.played(&whole).unwrap_or(whole) } else { whole }
-            },
-            |scenario, outcome| {
-                let (examined, observed) = campaign.examine(seed, scenario, outcome);
-                last.set(observed);
-                if campaign.lacks_expectations() {
-                    last_modes.set(Modes::of(&CheckedRun::with_modes(scenario, 0, outcome)));
-                }
-                examined
-            },
-        )
-    };
-
-    let FuzzedRun { scenario, asked, decisions, failure, known, guarantees, points, .. } =
-        trial(campaign.defects);
-    let observed = last.take();
-    let modes = last_modes.take();
-
-    let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
-    let is_original = campaign.own.is_none() && generate::can_vary(campaign.profile, seed);
-    // A single seed lacks nearly all pairs, so a list of them would not help.
-    let has_pairs = is_original && campaign.seeds > 1;
+    let (mut attempt, asked) = campaign.play(campaign.defects, seed);
+    if campaign.defects.is_empty() {
+        return attempt;
+    }
 
     // In a search for defects, a failure counts only if it goes away without them.
-    let counts = |failure: &Failure| {
-        campaign.defects.is_empty() || (is_reached && !trial(Defects::NONE).fails_like(failure))
+    let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
+    let needs_defects = |failure: &Failure| {
+        let (without, _) = campaign.play(Defects::NONE, seed);
+        without.failure.is_none_or(|other| other.signature != failure.signature)
     };
-    Attempt {
-        decisions: if is_original { decisions } else { Decisions::new() },
-        features: if has_pairs { Some(Features::of(&scenario.variants[0])) } else { None },
-        failure: failure.filter(counts),
-        known: known.into_iter().map(Cause::name).chain(observed.known).collect(),
-        guarantees,
-        explained: observed.explained,
-        tested: observed.tested,
-        modes,
-        points,
-    }
-}
-
-/// What a run adds to its campaign, apart from its failure and its check results.
-#[derive(Default)]
-pub(super) struct Observed {
-    explained: Explained,
-    tested: Option<Tested>,
-    /// The known defects that broke an expectation, and those of the release.
-    known: BTreeSet<&'static str>,
+    attempt.failure = attempt.failure.filter(|failure| is_reached && needs_defects(failure));
+    attempt
 }
 
 impl Campaign {
-    /// Checks a run. A known defect of Kafka fails it only by breaking an expectation of the user's
-    /// scenario. `seed` is that of the campaign, which stays the same while its scenario is shrunk.
-    pub(super) fn examine(
+    /// Also returns the defects that the run has reached.
+    fn play(&self, defects: Defects, seed: u64) -> (Attempt, Asked) {
+        let scenario = self.scenario_with(defects, seed);
+        match self.own {
+            Some(_) => self.play_own(seed, &scenario),
+            None => self.play_generated(seed, &scenario),
+        }
+    }
+
+    fn play_own(&self, seed: u64, schedule: &Scenario) -> (Attempt, Asked) {
+        let played = self.trials(schedule).play(schedule, self.changes(seed));
+        let (trial, outcome) = played.expect("a drawn schedule is valid");
+        let scenario = trial.scenario();
+
+        let mut attempt = self.examine_own(seed, &trial, &outcome);
+        attempt.add_counts(scenario, &outcome);
+        attempt.tested = Some(Tested::of(&scenario.variants[0], &outcome, trial.report()));
+        if self.lacks_expectations() {
+            attempt.modes = Modes::of(&CheckedRun::with_modes(scenario, 0, &outcome));
+        }
+        (attempt, outcome.asked)
+    }
+
+    fn play_generated(&self, seed: u64, scenario: &Scenario) -> (Attempt, Asked) {
+        let (outcome, decisions) = decisions::run(scenario);
+        let mut attempt = self.examine_generated(seed, scenario, &outcome);
+        attempt.add_counts(scenario, &outcome);
+
+        if generate::can_vary(self.profile, seed) {
+            attempt.decisions = decisions;
+
+            // A single seed lacks nearly all pairs, so a list of them would not help.
+            if self.seeds > 1 {
+                attempt.features = Some(Features::of(&scenario.variants[0]));
+            }
+        }
+        (attempt, outcome.asked)
+    }
+
+    /// Checks a run of a scenario that is being shrunk. `seed` is that of the campaign, which stays
+    /// the same meanwhile.
+    pub(super) fn failure_in(
         &self,
         seed: u64,
         scenario: &Scenario,
         outcome: &RunOutcome,
-    ) -> ((Option<Failure>, Vec<CheckResult>), Observed) {
-        if self.own.is_none() && outcome.end != End::Complete {
-            return (examine_all(outcome), Observed::default());
+    ) -> Option<Failure> {
+        if self.own.is_none() {
+            return self.examine_generated(seed, scenario, outcome).failure;
         }
 
-        let variant = &scenario.variants[0];
-        let mut report = CheckedRun::with_metrics(scenario, 0, outcome);
-        if report.conclusion.expectations.iter().any(|expectation| !expectation.is_checked()) {
-            self.changes(seed).exempt_unchecked(&mut report);
-        }
-        let (failure, of_release) = match self.own {
-            Some(_) => known::check(scenario, &report, Class::Bug),
-            None => (Failure::among(&report.checks.check_results), Defects::NONE),
-        };
-        let mut failure = failure.or_else(|| cross_check::check(variant, outcome, &report));
+        let trial = Trial::of_run(scenario, outcome, self.changes(seed));
+        self.examine_own(seed, &trial, outcome).failure
+    }
 
-        let mut explained = Explained::default();
+    /// A known defect of Kafka fails a user's scenario only by breaking one of its expectations.
+    fn examine_own(&self, seed: u64, trial: &Trial, outcome: &RunOutcome) -> Attempt {
+        let report = trial.report();
+        let mut attempt = Attempt::of(trial.failure().cloned(), &report.checks.check_results);
+        attempt.is_unconfirmed = trial.status() == Status::Unconfirmed;
+        attempt.known.extend(trial.known_defects());
+
+        self.cross_check(&mut attempt, seed, trial.scenario(), outcome, report);
+        attempt
+    }
+
+    fn examine_generated(&self, seed: u64, scenario: &Scenario, outcome: &RunOutcome) -> Attempt {
+        if outcome.end != End::Complete {
+            let (failure, check_results) = examine_all(outcome);
+            return Attempt::of(failure, &check_results);
+        }
+
+        let report = CheckedRun::with_metrics(scenario, 0, outcome);
+        let check_results = &report.checks.check_results;
+        let mut attempt = Attempt::of(Failure::among(check_results), check_results);
+
+        self.cross_check(&mut attempt, seed, scenario, outcome, &report);
+        attempt
+    }
+
+    /// Checks the metrics of a run that has not failed, and for some seeds also its explanations.
+    fn cross_check(
+        &self,
+        attempt: &mut Attempt,
+        seed: u64,
+        scenario: &Scenario,
+        outcome: &RunOutcome,
+        report: &CheckedRun,
+    ) {
+        if attempt.failure.is_none() {
+            attempt.failure = cross_check::check(&scenario.variants[0], outcome, report);
+        }
+
         let is_explained = self.explains_all || seed.is_multiple_of(EXPLAINS_EVERY);
-        if is_explained && failure.is_none() {
+        if is_explained && attempt.failure.is_none() {
             match cross_check::check_statements(scenario, outcome) {
-                Ok(counts) => explained = counts,
-                Err(wrong_statement) => failure = Some(wrong_statement),
+                Ok(counts) => attempt.explained = counts,
+                Err(wrong_statement) => attempt.failure = Some(wrong_statement),
             }
         }
+    }
+}
 
-        let causes = report.conclusion.expectations.iter().flat_map(|claim| &claim.known_defects);
-        let observed = Observed {
-            explained,
-            tested: self.own.as_ref().map(|_| Tested::of(variant, outcome, &report)),
-            known: causes
-                .map(|cause| cause.name())
-                .chain(of_release.iter().map(|defect| defect.name()))
-                .collect(),
-        };
-        ((failure, report.checks.check_results), observed)
+impl Attempt {
+    fn of(failure: Option<Failure>, check_results: &[CheckResult]) -> Attempt {
+        let known = known_causes(check_results).into_iter().map(Cause::name).collect();
+        Attempt { failure, known, ..Attempt::default() }
+    }
+
+    /// Counts what the run has covered.
+    fn add_counts(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
+        self.points = coverage::points(&scenario.variants[0], outcome);
+        if scenario.seed.is_multiple_of(COUNTS_GUARANTEES_EVERY) {
+            let checker = Checker::of(outcome);
+            self.guarantees = Guarantee::ALL.map(|it| (it, checker.guaranteed(it))).into();
+        }
     }
 }

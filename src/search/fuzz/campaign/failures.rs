@@ -1,76 +1,67 @@
 //! Turns the failing seeds of a campaign into scenarios that fail by themselves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_checker::{RunOutcome, Signature};
 use faultline_runner::interrupt;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
-use faultline_trial::{Case, Status, Trial, Trials};
+use faultline_trial::{Case, Status, Trials, confirm};
 
 use super::attempt::attempt;
 use super::{Campaign, Found, PATIENCE, Tally};
 use crate::shrink::{self, Shrunk};
 
-/// The seeds of one failure of a small copy that are repeated at full size.
+/// The seeds of one unconfirmed failure that get a chance to confirm it.
 pub const CONFIRMATIONS_MAX: usize = 3;
 
 impl Campaign {
-    /// Confirms each failure whose signature is not `known` to be certain. Those that do not recur
-    /// leave [`Tally::found`].
+    /// Moves each [unconfirmed](Tally::unconfirmed) failure to those that are found, or to those
+    /// that do not recur. One whose signature is `known` to be certain needs no run.
     pub fn confirm(&self, tally: &mut Tally, known: &BTreeSet<Signature>) {
-        for found in std::mem::take(&mut tally.found) {
-            if known.contains(&found.failure.signature) {
-                tally.found.push(found);
-                continue;
-            }
-            match self.confirmed(&found) {
-                Some(confirmed) => tally.note(confirmed),
-                None => tally.only_on_copy.push(found),
+        for doubtful in std::mem::take(&mut tally.unconfirmed) {
+            let signature = &doubtful.failure.signature;
+            let is_found = tally.found.iter().any(|found| found.failure.signature == *signature);
+            if known.contains(signature) {
+                tally.note(doubtful);
+            } else if !is_found {
+                match self.confirmed(&doubtful) {
+                    Some(found) => tally.note(found),
+                    None => tally.only_on_copy.push(doubtful),
+                }
             }
         }
+        tally.sort();
     }
 
-    fn confirmed(&self, found: &Found) -> Option<Found> {
-        let mut seeds = found.seeds.clone();
-        for &seed in found.seeds.iter().take(CONFIRMATIONS_MAX) {
-            let Some(mut trial) = self.trial_on_copy(seed) else {
-                return Some(Found { failure: found.failure.clone(), seeds });
-            };
-            if trial.status() == Status::Unconfirmed {
-                trial.confirm();
-            }
-            if let Some(case) = trial.cases().into_iter().find(|case| case.is_confirmed) {
-                return Some(Found { failure: case.failure, seeds });
-            }
-            seeds.remove(&seed);
+    /// The seed that has confirmed a failure, and the later ones.
+    fn confirmed(&self, doubtful: &Found) -> Option<Found> {
+        let mut trials = BTreeMap::new();
+        for &seed in doubtful.seeds.iter().take(CONFIRMATIONS_MAX) {
+            let schedule = self.scenario(seed);
+            let (trial, _) = self.trials(&schedule).play(&schedule, self.changes(seed))?;
+            trials.insert(seed, trial);
         }
-        None
+        confirm(&mut Vec::from_iter(trials.values_mut()));
+
+        let mut seeds = doubtful.seeds.clone();
+        seeds.retain(|seed| trials.get(seed).is_none_or(|trial| trial.status() != Status::Passed));
+        let (first, trial) = trials.iter().find(|(_, trial)| trial.status() == Status::Failed)?;
+        Some(Found { failure: trial.failure()?.clone(), seeds: seeds.split_off(first) })
     }
 
-    /// Returns `None` if the seed has run as it is.
-    fn trial_on_copy(&self, seed: u64) -> Option<Trial> {
-        let scenario = self.scenario(seed);
-        let trials = self.trials(&scenario);
-        if !trials.is_on_copy() {
-            return None;
-        }
-        trials.play(&scenario, self.changes(seed)).map(|(trial, _)| trial)
-    }
-
-    /// The scenario that decides whether a seed fails.
+    /// The scenario that decides whether a seed fails. After Ctrl-C, it is the drawn one.
     pub fn deciding(&self, seed: u64) -> Scenario {
-        let trial = interrupt::catch(|| self.trial_on_copy(seed)).flatten();
-        let case = trial.and_then(|trial| trial.cases().into_iter().next());
-        case.map_or_else(|| self.scenario(seed), |case| case.scenario)
+        let drawn = self.scenario(seed);
+        let deciding =
+            interrupt::catch(|| self.trials(&drawn).deciding(&drawn, self.changes(seed)));
+        deciding.flatten().unwrap_or(drawn)
     }
 
     /// A run of a failure, or `None` if it does not recur.
     pub fn case(&self, found: &Found) -> Option<Case> {
         found.seeds.iter().take(CONFIRMATIONS_MAX).find_map(|&seed| {
-            let scenario = self.saved_scenario(seed);
-            let (trial, _) = Trials::AT_FULL_SIZE.play(&scenario, self.changes(seed))?;
-            trial.cases().pop()
+            Trials::AT_FULL_SIZE.failure_of(&self.saved_scenario(seed), self.changes(seed))
         })
     }
 
@@ -113,8 +104,7 @@ impl Campaign {
     /// smallest so far.
     pub fn shrink(&self, found: &Found, on_smaller: &dyn Fn(&Scenario)) -> Shrunk {
         let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
-            let ((failure, _), _) = self.examine(found.seed(), scenario, outcome);
-            failure
+            self.failure_in(found.seed(), scenario, outcome)
         };
         let keep = match self.own {
             Some(_) => shrink::Keep::Setup,
@@ -124,14 +114,13 @@ impl Campaign {
         let scenario = self.deciding(found.seed());
         let failure = found.failure.clone();
         let trials = self.trials(&scenario);
-        let Some(small) = trials.played(&scenario).filter(|_| trials.is_on_copy()) else {
+        let Some(small) = trials.copy_of(&scenario) else {
             return shrink::shrink_keeping(keep, &scenario, failure, &oracle, on_smaller);
         };
 
         let shrunk = shrink::shrink_keeping(keep, &small, failure.clone(), &oracle, &|_| ());
         let whole = trials.with_faults_of(&scenario, &shrunk.scenario);
-        let trial = Trials::AT_FULL_SIZE.play(&whole, self.changes(found.seed()));
-        let case = trial.and_then(|(trial, _)| trial.cases().pop());
+        let case = trials.failure_of(&whole, self.changes(found.seed()));
         let confirmed = case.map(|case| (case.failure, case.scenario));
 
         // Only the copy has shown that each fault is needed.

@@ -43,6 +43,9 @@ pub struct Known {
 pub struct Tally {
     pub runs: u64,
     pub found: Vec<Found>,
+    /// The failures that only a small copy has shown so far.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<Found>,
     /// The failures of a small copy that did not [recur](super::Campaign::confirm) at full size.
     #[serde(skip)]
     pub only_on_copy: Vec<Found>,
@@ -110,22 +113,21 @@ impl Tally {
         for found in other.found {
             self.note(found);
         }
+        for found in other.unconfirmed {
+            add_to(&mut self.unconfirmed, found);
+        }
         for (name, Known { runs, seed }) in other.known {
             let known = self.known.entry(name).or_insert(Known { runs: 0, seed });
             *known = Known { runs: known.runs + runs, seed: known.seed.min(seed) };
         }
     }
 
-    pub(super) fn add_run(
-        &mut self,
-        seed: u64,
-        Attempt { failure, known, guarantees, explained, modes, tested, features, .. }: &Attempt,
-    ) {
+    pub(super) fn add_run(&mut self, seed: u64, attempt: &Attempt) {
+        let Attempt { failure, known, guarantees, explained, modes, tested, features, .. } =
+            attempt;
         let known = known.iter().map(|name| (name.to_string(), Known { runs: 1, seed })).collect();
-        let found = failure.clone().map(|failure| Found { failure, seeds: BTreeSet::from([seed]) });
-        self.add(Tally {
+        let mut run = Tally {
             runs: 1,
-            found: found.into_iter().collect(),
             known,
             guarantees: guarantees.clone(),
             explained: *explained,
@@ -133,24 +135,35 @@ impl Tally {
             tested: tested.clone(),
             pairs: features.map(Pairs::among),
             ..Tally::default()
-        });
+        };
+
+        if let Some(failure) = failure.clone() {
+            let list = if attempt.is_unconfirmed { &mut run.unconfirmed } else { &mut run.found };
+            list.push(Found { failure, seeds: BTreeSet::from([seed]) });
+        }
+        self.add(run);
     }
 
     pub(super) fn note(&mut self, new: Found) {
-        match self.found.iter_mut().find(|found| found.failure.signature == new.failure.signature) {
-            Some(found) => {
-                if new.seed() < found.seed() {
-                    found.failure = new.failure;
-                }
-                found.seeds.extend(new.seeds);
-            }
-            None => self.found.push(new),
-        }
+        add_to(&mut self.found, new);
     }
 
     /// Sorts the failures by seed, so that their order does not depend on which run finished first.
     pub fn sort(&mut self) {
         self.found.sort_by_key(Found::seed);
+        self.unconfirmed.sort_by_key(Found::seed);
+    }
+}
+
+fn add_to(failures: &mut Vec<Found>, new: Found) {
+    match failures.iter_mut().find(|found| found.failure.signature == new.failure.signature) {
+        Some(found) => {
+            if new.seed() < found.seed() {
+                found.failure = new.failure;
+            }
+            found.seeds.extend(new.seeds);
+        }
+        None => failures.push(new),
     }
 }
 

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use faultline_protocol::defect::Defect;
-use faultline_runner::pool::{self, lock};
+use faultline_runner::pool::lock;
+use faultline_trial::Workers;
 
 use super::attempt::{Attempt, attempt};
 use super::{Block, Campaign, PATIENCE, Tally};
@@ -203,7 +204,7 @@ fn run_with(
         if is_over { None } else { work.take(campaign, part.shard) }
     };
 
-    pool::for_each(part.jobs, next, |task| {
+    Workers::new(part.jobs).run_all(next, |task| {
         let attempt = attempt(task.seed);
         let is_harmful =
             part.seeks_harm && attempt.failure.is_some() && campaign.shows_harm(task.seed);
@@ -232,8 +233,6 @@ mod tests {
     use super::*;
     use crate::Profile;
     use crate::campaign::Known;
-    use crate::campaign::modes::Modes;
-    use crate::rules::cross_check::Explained;
     use crate::rules::decisions::Decisions;
 
     /// Seven blocks, the last one short.
@@ -276,17 +275,7 @@ mod tests {
         if seed.is_multiple_of(7) {
             decisions.insert(Defect::IgnoreMinIsr, Duration::ZERO);
         }
-        Attempt {
-            decisions,
-            features: None,
-            failure,
-            known,
-            guarantees: BTreeMap::new(),
-            explained: Explained::default(),
-            modes: Modes::default(),
-            tested: None,
-            points,
-        }
+        Attempt { decisions, failure, known, points, ..Attempt::default() }
     }
 
     /// The blocks of a part, and all of its runs.

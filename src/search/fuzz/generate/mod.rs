@@ -54,6 +54,7 @@ pub use commands::command_faults;
 use episodes::Episode;
 use faultline_protocol::topic_of;
 use faultline_scenario::{Fault, Messages, Scenario, Target, Topic, Variant, When, Workload};
+use faultline_trial::{reparsed, single};
 use faultline_world::sim::Direction;
 use faults::{Kind, Regime};
 use kafka_protocol::messages::ApiKey;
@@ -65,7 +66,7 @@ pub(crate) use variation::retiming;
 pub use variation::variation;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Profile, reparsed, single};
+use super::Profile;
 use crate::features::{Feature, Features, by_chance, planned};
 use crate::{VARIATION, is_calm};
 

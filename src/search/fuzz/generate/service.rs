@@ -9,11 +9,11 @@
 use std::time::Duration;
 
 use faultline_scenario::{Scenario, parse};
+use faultline_trial::reparsed;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 use super::dice::{Dice, Table};
-use crate::reparsed;
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 

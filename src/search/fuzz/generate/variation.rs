@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use faultline_scenario::{Action, Fault, Scenario, When};
+use faultline_trial::reparsed;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -18,7 +19,6 @@ use super::aim::aim;
 use super::{Shape, at_time, clients, faults};
 use crate::VARIATION;
 use crate::features::Feature;
-use crate::reparsed;
 
 /// A seed must fit a signed integer, which leaves 15 bits. In these steps they span a minute.
 const STEP: Duration = Duration::from_millis(2);

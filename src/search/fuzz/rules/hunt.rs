@@ -11,10 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_checker::{
-    Cause, CheckResult, Checker, Class, Failure, Guarantee, Guaranteed, RunOutcome, examine,
-    examine_all,
-};
+use faultline_checker::{Cause, CheckResult, Class, Failure, examine, examine_all};
 use faultline_protocol::defect::{Asked, Defect, Defects};
 use faultline_runner::run::{RunOptions, run_one, thread_cpu_time};
 use faultline_scenario::Scenario;
@@ -32,10 +29,6 @@ pub const BLOCK: u64 = 250;
 /// tried.
 pub const EASY: u64 = 2 * BLOCK;
 
-/// Counting the records under each guarantee needs an index of all records, so a campaign takes a
-/// sample.
-pub const COUNTS_GUARANTEES_EVERY: u64 = 4;
-
 /// One run with its verdict.
 pub struct FuzzedRun {
     pub scenario: Scenario,
@@ -46,51 +39,29 @@ pub struct FuzzedRun {
     pub failure: Option<Failure>,
     /// The known defects of Kafka that did harm.
     pub known: BTreeSet<Cause>,
-    /// The records under each guarantee. They are counted for one seed in
-    /// [`COUNTS_GUARANTEES_EVERY`].
-    pub guarantees: BTreeMap<Guarantee, Guaranteed>,
     /// The processor time of the run's own thread and of the calling thread.
     pub cpu_us: u64,
 }
 
 impl FuzzedRun {
     pub fn of(profile: Profile, defects: Defects, seed: u64) -> FuzzedRun {
-        FuzzedRun::run(|| scenario(profile, defects, seed), |_, outcome| examine_all(outcome))
-    }
-
-    /// Runs the only variant of a scenario.
-    pub fn run(
-        scenario: impl FnOnce() -> Scenario,
-        examine: impl Fn(&Scenario, &RunOutcome) -> (Option<Failure>, Vec<CheckResult>),
-    ) -> FuzzedRun {
         let before = thread_cpu_time();
-        let scenario = scenario();
+        let scenario = scenario(profile, defects, seed);
         let (outcome, decisions) = decisions::run(&scenario);
-        let (failure, check_results) = examine(&scenario, &outcome);
-        let causes = check_results.iter().filter_map(|check_result| check_result.ruling.cause());
-        let known = causes.filter(|cause| cause.class() == Class::KnownDefect).collect();
+        let (failure, check_results) = examine_all(&outcome);
 
         let own = thread_cpu_time()
             .zip(before)
             .map_or(Duration::ZERO, |(after, before)| after.saturating_sub(before));
         let cpu = outcome.cpu.unwrap_or(Duration::from_millis(outcome.wall_ms)) + own;
 
-        let points = coverage::points(&scenario.variants[0], &outcome);
-        let mut guarantees = BTreeMap::new();
-        if scenario.seed.is_multiple_of(COUNTS_GUARANTEES_EVERY) {
-            let checker = Checker::of(&outcome);
-            guarantees
-                .extend(Guarantee::ALL.map(|guarantee| (guarantee, checker.guaranteed(guarantee))));
-        }
-
         FuzzedRun {
+            points: coverage::points(&scenario.variants[0], &outcome),
             scenario,
             decisions,
-            points,
-            guarantees,
             asked: outcome.asked,
             failure,
-            known,
+            known: known_causes(&check_results),
             cpu_us: cpu.as_micros() as u64,
         }
     }
@@ -98,6 +69,12 @@ impl FuzzedRun {
     pub fn fails_like(&self, other: &Failure) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.signature == other.signature)
     }
+}
+
+/// The known defects of Kafka among the causes of these results.
+pub(crate) fn known_causes(check_results: &[CheckResult]) -> BTreeSet<Cause> {
+    let causes = check_results.iter().filter_map(|check_result| check_result.ruling.cause());
+    causes.filter(|cause| cause.class() == Class::KnownDefect).collect()
 }
 
 /// The scenario of one seed of a campaign.

@@ -295,6 +295,13 @@ fn is_falsely_calm(scenario: &Scenario) -> bool {
     variant.is_calm && faultline_scenario::calm::steps(variant, scenario.duration).is_err()
 }
 
+/// Whether a failure would hide the one that was `found`, because it says less. A run that has not
+/// finished shows nothing of a broken rule.
+fn hides(failure: &Failure, found: &Failure) -> bool {
+    let is_less_complete = found.signature.is_complete() && !failure.signature.is_complete();
+    is_less_complete || (is_no_bug(failure) && failure.signature.site != found.signature.site)
+}
+
 /// The number of faults whose kinds `[tolerate]` excludes. A milder fault can be of another kind.
 fn forbidden_faults(scenario: &Scenario) -> usize {
     let variant = &scenario.variants[0];
@@ -532,9 +539,7 @@ impl<'a> Search<'a> {
             needed.push(failure.is_none());
 
             let Some(failure) = failure else { continue };
-            let hides_bug =
-                is_no_bug(&failure) && failure.signature.site != self.failure.signature.site;
-            if !hides_bug && self.keeps_mechanism(&scenario, &outcome) {
+            if !hides(&failure, &self.failure) && self.keeps_mechanism(&scenario, &outcome) {
                 // Candidates that did not show the old failure may show this one.
                 self.tried.clear();
                 self.take(scenario.clone(), scenario.seed, failure, outcome);
@@ -638,7 +643,8 @@ mod tests {
         let more = "[[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 2\n\
                     [[fault]]\nat = '0s'\ndo = 'crash'\ntarget = 'client(producer-2)'\n";
         let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + more));
-        let scenario = crate::single(&scenario.expect("it is valid"), 0).expect("it is valid");
+        let scenario =
+            faultline_trial::single(&scenario.expect("it is valid"), 0).expect("it is valid");
         let oracle = |_: &Scenario, outcome: &RunOutcome| {
             if outcome.faults.is_empty() { None } else { Some(unnamed_failure()) }
         };

@@ -6,11 +6,11 @@ use std::time::Duration;
 use faultline_checker::RunOutcome;
 use faultline_scenario::{Condition, Fault, Scenario, Target, When, topology};
 use faultline_trace::outcome::FiredFault;
+use faultline_trial::reparsed;
 use itertools::Itertools as _;
 
 use super::triggers::{awaited, healed_after, rounder};
 use super::{Scope, Search};
-use crate::reparsed;
 
 /// Delta debugging: first those that never fired, then halves, quarters, … single faults.
 pub(super) fn drop_faults(search: &mut Search<'_>) {

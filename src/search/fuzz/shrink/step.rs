@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use faultline_scenario::calm::{self, Step};
 use faultline_scenario::{Action, AdminAction, Scenario, SeekTo, Target, Variant, When, Workload};
-
-use crate::reparsed;
+use faultline_trial::reparsed;
 
 /// The new time of the step. The clients that it needs have settled by then.
 const BEGINS: Duration = Duration::from_secs(10);

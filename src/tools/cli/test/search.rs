@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use faultline_cli::pool;
 use faultline_fuzz::generate::command_faults;
-use faultline_fuzz::{reparsed, shrink};
+use faultline_fuzz::shrink;
 use faultline_run_report::{CheckedRun, Verdict};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_scenario::{Act, Scenario, render};
 use faultline_trial::failure::failure_of;
+use faultline_trial::reparsed;
 
 use super::TestArgs;
 use super::baseline::Baseline;

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use faultline_checker::{RunOutcome, examine};
-use faultline_fuzz::{reparsed, single};
 use faultline_run_report::{CheckedRun, Harm, Metric, Mode};
 use faultline_runner::pool::in_order;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_testkit::spread_sample;
+use faultline_trial::{reparsed, single};
 
 use self::rewrites::REWRITES;
 use crate::explain::timelines::asked;

@@ -14,6 +14,7 @@ mod steps;
 
 use faultline_scenario::calm::{required_of_brokers, required_of_client};
 use faultline_scenario::{Role, Scenario, Variant, calm};
+use faultline_trial::reparsed;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRng, TestRunner};
 
@@ -21,7 +22,6 @@ use self::clients::{Group, Member};
 pub use self::series::Series;
 use self::setup::Setup;
 use super::dice::{Dice, Table};
-use crate::reparsed;
 
 /// No step takes this long.
 const SLOT_MS: u64 = 200_000;

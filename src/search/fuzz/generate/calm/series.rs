@@ -12,11 +12,12 @@ use faultline_config::BrokerConfig;
 use faultline_protocol::defect::Defects;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
+use faultline_trial::reparsed;
 use proptest::prelude::*;
 
 use super::Purpose;
 use crate::generate::draw;
-use crate::{Profile, coverage, reparsed};
+use crate::{Profile, coverage};
 
 /// The model's runs of so many series cost a few percent of one run on Kafka.
 const CANDIDATES: usize = 8;

@@ -21,7 +21,6 @@ mod standstill;
 mod title;
 mod unaimed;
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -31,7 +30,7 @@ use faultline_runner::pool::lock;
 use faultline_runner::run::records_of;
 use faultline_scenario::{Expectation, Scenario, Variant};
 use faultline_statement::words::Language;
-use faultline_trial::{Case, NotApplicable, Status, Trial, Trials, Workers, single};
+use faultline_trial::{Case, NotApplicable, Status, Trial, Trials, Workers, confirm, single};
 use faultline_world::sim::Latency;
 use itertools::Itertools as _;
 use strum::IntoEnumIterator as _;
@@ -146,7 +145,7 @@ impl Table {
     /// The records per second of the copy and of the file, if the incidents run on a copy.
     pub fn rates(&self) -> Option<[f64; 2]> {
         let Stage { setup, trials, .. } = &self.stages[0];
-        let copy = trials.played(&setup.base).filter(|_| trials.is_on_copy())?;
+        let copy = trials.copy_of(&setup.base)?;
         Some([&copy, &setup.base].map(|scenario| load::rate(&scenario.variants[0])))
     }
 
@@ -296,39 +295,20 @@ impl Table {
     /// Repeats a failed wait of the copy at full size. If it passes there, it no longer
     /// fails its row, and the next one is repeated unless another failure decides the result.
     pub fn confirm(&mut self) {
-        while let Some((row, number)) = self.next_unconfirmed() {
-            self.runs[row][number].trial.confirm();
-            let runs = Vec::from_iter(self.runs[row].iter().cloned().map(Some));
-            let title = self.rows[row].title;
-            self.rows[row] = Row::of(title, &self.own.variants[0].expect, &runs);
+        let runs = self.runs.iter_mut().flatten();
+        confirm(&mut Vec::from_iter(runs.map(|run| &mut run.trial)));
 
-            if !self.failures().is_empty() {
-                return;
+        for (row, runs) in self.rows.iter_mut().zip(&self.runs) {
+            if runs.iter().any(|run| run.trial.was_repeated()) {
+                let runs = Vec::from_iter(runs.iter().cloned().map(Some));
+                *row = Row::of(row.title, &self.own.variants[0].expect, &runs);
             }
         }
     }
 
     /// Whether [`Table::confirm`] has a run to repeat.
     pub fn has_unconfirmed(&self) -> bool {
-        self.next_unconfirmed().is_some()
-    }
-
-    /// The run that is most worth a repetition. One that has missed a limit by far will fail at
-    /// full size too, so the shortest of those is the cheapest proof. Otherwise it is the worst
-    /// one.
-    fn next_unconfirmed(&self) -> Option<(usize, usize)> {
-        /// In thousandths of the limit.
-        const BY_FAR: i64 = 1_000;
-
-        let mut places = Vec::new();
-        for (row, runs) in self.runs.iter().enumerate() {
-            for (number, run) in runs.iter().enumerate() {
-                let Some(excess) = run.trial.unconfirmed_excess() else { continue };
-                let length = load::end_of_load(run.trial.scenario());
-                places.push(((Reverse(excess.min(BY_FAR)), length), (row, number)));
-            }
-        }
-        places.into_iter().min().map(|(_, place)| place)
+        self.runs.iter().flatten().any(|run| run.trial.unconfirmed_excess().is_some())
     }
 
     /// Says why the table cannot pass, although it has no confirmed failure.

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use faultline_checker::{Rule, RunOutcome, sees_all_losses};
 use faultline_config::BrokerConfig;
 use faultline_fuzz::shrink::without;
-use faultline_fuzz::{Profile, generate, reparsed};
+use faultline_fuzz::{Profile, generate};
 use faultline_run_report::CheckedRun;
 use faultline_runner::pool::lock;
 use faultline_runner::run::{RunOptions, StartServers, records_of, run_one};
@@ -21,6 +21,7 @@ use faultline_scenario::playable::{missing_for, missing_in_cluster};
 use faultline_testkit::{sample, sweep};
 use faultline_trace::machine_of;
 use faultline_trace::outcome::End;
+use faultline_trial::reparsed;
 use itertools::Itertools as _;
 
 use self::audit::Audit;
