@@ -227,9 +227,10 @@ impl Diagnostics {
         let start = |found: &Diagnostic| found.span.as_ref().map_or(0, |span| span.start);
         self.found.sort_by_key(start);
 
+        let lines = Lines::of(text);
         let mut diagnostics: Vec<Diagnostic> = Vec::new();
         for mut new in self.found {
-            (new.line, new.column) = line_and_column(text, start(&new));
+            (new.line, new.column) = lines.line_and_column(start(&new));
             let is_duplicate = diagnostics.iter().any(|old| {
                 (old.line, old.column, &old.message) == (new.line, new.column, &new.message)
             });
@@ -264,9 +265,32 @@ pub(super) fn did_you_mean<'a>(
 
 /// Returns the line and the column (in characters) of a byte offset, both from 1.
 pub(super) fn line_and_column(text: &str, offset: usize) -> (usize, usize) {
-    let before = &text[..text.floor_char_boundary(offset.min(text.len()))];
-    let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-    (before.matches('\n').count() + 1, before[line_start..].chars().count() + 1)
+    Lines::of(text).line_and_column(offset)
+}
+
+/// The starts of the lines of a text, to look up many places in it.
+pub(super) struct Lines<'a> {
+    text: &'a str,
+    starts: Vec<usize>,
+}
+
+impl<'a> Lines<'a> {
+    pub(super) fn of(text: &'a str) -> Lines<'a> {
+        let mut starts = vec![0];
+        starts.extend(text.match_indices('\n').map(|(newline, _)| newline + 1));
+        Lines { text, starts }
+    }
+
+    /// Returns the line of a byte offset, from 1.
+    pub(super) fn line(&self, offset: usize) -> usize {
+        self.starts.partition_point(|start| *start <= offset)
+    }
+
+    fn line_and_column(&self, offset: usize) -> (usize, usize) {
+        let line = self.line(offset);
+        let end = self.text.floor_char_boundary(offset.min(self.text.len()));
+        (line, self.text[self.starts[line - 1]..end].chars().count() + 1)
+    }
 }
 
 #[cfg(test)]

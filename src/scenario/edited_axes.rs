@@ -6,7 +6,7 @@
 use itertools::Itertools as _;
 use toml_edit::{DocumentMut, table};
 
-use crate::diagnostics::{Diagnostics, line_and_column};
+use crate::diagnostics::{Diagnostics, Lines};
 use crate::draft::AxisDraft;
 use crate::edit::Edit;
 use crate::overrides::{Refusal, claim_and_body, with_settings};
@@ -62,9 +62,10 @@ pub(crate) fn read(
 
     // An edit can move the faults to other lines.
     let sections = root.tables("fault", &mut Diagnostics::default());
+    let lines = Lines::of(root.file());
     for variant in &mut scenario.variants {
         for (fault, section) in variant.faults.iter_mut().zip(&sections) {
-            fault.line = line_and_column(root.file(), section.span.start).0;
+            fault.line = lines.line(section.span.start);
         }
     }
     Ok(scenario)

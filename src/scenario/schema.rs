@@ -382,7 +382,7 @@ pub(super) fn workload() -> Value {
 pub(super) fn fault() -> Value {
     let keys = faults::keys();
     let mut schema = configured_table(FAULT.keys, Scope::Broker);
-    schema["allOf"] = entries().map(|entry| keys_of_action(entry, &keys)).collect();
+    schema["allOf"] = entries().map(|entry| keys_of_action(entry, keys)).collect();
     schema["anyOf"] = json!([{"required": ["at"]}, {"required": ["when"]}]);
     schema["dependentRequired"] = json!({"after": ["when"], "latest": ["when"]});
 
@@ -451,7 +451,7 @@ mod tests {
     fn every_key_of_a_fault_has_a_row_and_every_row_an_action() {
         let sorted =
             |names: Vec<&'static str>| names.into_iter().collect::<std::collections::BTreeSet<_>>();
-        assert_eq!(sorted(faults::keys()), sorted(FAULT.names()));
+        assert_eq!(sorted(faults::keys().to_vec()), sorted(FAULT.names()));
     }
 
     #[test]

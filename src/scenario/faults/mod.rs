@@ -34,6 +34,7 @@ mod names;
 mod network;
 mod process;
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 pub use action::{Action, Affected, Cycle, Link, Machines, Strike};
@@ -47,7 +48,7 @@ pub(super) use network::{between, loss, requests};
 pub use process::{ProcessAction, Roll};
 pub(super) use process::{STOPS, STOPS_OF_CLIENTS};
 
-use crate::diagnostics::{Diagnostics, line_and_column};
+use crate::diagnostics::{Diagnostics, Lines};
 use crate::draft::Draft;
 use crate::model::{Condition, Fault, Leeway, Target, When};
 use crate::table::{Section, Spanned, Text};
@@ -57,10 +58,11 @@ use crate::{Role, expression};
 /// Reads the schedule of a scenario whose cluster, topics and workloads are `draft`'s.
 pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Vec<Fault> {
     let sections = root.tables("fault", diagnostics);
+    let lines = Lines::of(root.file());
     let mut faults = Vec::new();
     for (index, section) in sections.iter().enumerate() {
         let names = Names { draft, faults: sections.len(), own: index + 1 };
-        match fault(section, &names, diagnostics) {
+        match fault(section, lines.line(section.span.start), &names, diagnostics) {
             Some(fault) => faults.push(fault),
             // A file without diagnostics is accepted. It would run without its faults, and pass.
             None if diagnostics.is_empty() => {
@@ -148,24 +150,32 @@ pub(super) fn entries() -> impl Iterator<Item = &'static ActionSyntax> {
 }
 
 /// Returns the keys of `[[fault]]` for all actions together.
-pub(super) fn keys() -> Vec<&'static str> {
-    let of_entries = entries().flat_map(|entry| entry.needed.iter().chain(entry.optional));
-    let mut keys = START_KEYS.to_vec();
-    for key in of_entries {
-        if !keys.contains(key) {
-            keys.push(key);
+pub(super) fn keys() -> &'static [&'static str] {
+    static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let of_entries = entries().flat_map(|entry| entry.needed.iter().chain(entry.optional));
+        let mut keys = START_KEYS.to_vec();
+        for key in of_entries {
+            if !keys.contains(key) {
+                keys.push(key);
+            }
         }
-    }
-    keys
+        keys
+    });
+    &KEYS
 }
 
 pub(super) fn entry(name: &str) -> Option<&'static ActionSyntax> {
     entries().find(|entry| entry.name == name)
 }
 
-/// Reads one `[[fault]]`.
-fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Fault> {
-    section.allow(&keys(), diagnostics);
+/// Reads the `[[fault]]` that begins in `line`.
+fn fault(
+    section: &Section<'_>,
+    line: usize,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<Fault> {
+    section.allow(keys(), diagnostics);
     let start = when(section, names, diagnostics);
     let what = section.needed_text("do", "crash", diagnostics)?;
     let Some(entry) = entry(&what.value) else {
@@ -197,7 +207,7 @@ fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics
             duration: duration.map_or(Duration::ZERO, |(least, most)| most - least),
         },
         text: (what.value, target_text),
-        line: line_and_column(section.file(), section.span.start).0,
+        line,
     })
 }
 
@@ -240,7 +250,7 @@ fn check_keys(
 ) -> bool {
     let is_foreign =
         |key: &&str| section.has(key) && !START_KEYS.contains(key) && !keys.contains(key);
-    let foreign: Vec<&str> = self::keys().into_iter().filter(is_foreign).collect();
+    let foreign: Vec<&str> = self::keys().iter().copied().filter(is_foreign).collect();
     for &key in &foreign {
         let found = diagnostics.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
         match (key, keys) {
