@@ -214,7 +214,8 @@ impl RunState {
     /// wins, and then the last in the schedule.
     pub fn processing_failure(&self, name: Name, value: Option<u64>) -> Option<ProcessingFailure> {
         let mut worst = None;
-        for fired in &self.faults {
+        for &position in &self.processing_faults {
+            let fired = &self.faults[position];
             let Some(fault) = self.pinned.get(&fired.index) else { continue };
             let Action::Process(ProcessAction::ProcessingFails { record }) = fault.action else {
                 continue;

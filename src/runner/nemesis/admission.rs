@@ -139,7 +139,7 @@ impl Nemesis {
             let is_roll = entry.fault.action.roll().is_some();
             !entry.is_waiting() && entry.is_timed() && (!is_roll || self.is_in_turn(other))
         };
-        if self.schedule.entries.iter().enumerate().any(will_end) {
+        if self.schedule.watched().any(will_end) {
             return false;
         }
 

@@ -129,9 +129,8 @@ impl Nemesis {
     /// Records the disk faults that have had their first effect. They count as fired from their
     /// start.
     pub(super) fn note_disk_hits(&mut self) {
-        for index in 0..self.schedule.entries.len() {
+        self.idle_disk_faults.retain(|&index, &mut at| {
             let entry = &self.schedule.entries[index];
-            let Some(at) = entry.idle_since else { continue };
             let testbed = &self.cluster.testbed;
             let has_struck = entry
                 .disk_faults
@@ -146,9 +145,11 @@ impl Nemesis {
                     refused: None,
                 };
                 self.cluster.recorder.state().faults.push(fired);
-                self.schedule.entries[index].idle_since = None;
             }
-        }
+
+            // A fault that is on no disk any more will never have an effect.
+            !has_struck && !entry.disk_faults.is_empty()
+        });
     }
 }
 

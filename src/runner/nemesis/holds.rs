@@ -24,11 +24,12 @@ impl Holds {
     pub fn of_run(mut self, faults: &[FiredFault], start: Time, end: Time) -> Vec<(Place, Hold)> {
         self.end(end, |_, _| true);
 
+        let ends = BTreeMap::from_iter(faults.iter().map(|fired| (fired.index, fired.ended_at)));
+
         // The hold of a machine ends with its fault. That of a link may last longer, because a
         // delayed packet stays late.
         for (_, hold) in self.ended.iter_mut().filter(|((_, peer), _)| peer.is_none()) {
-            let fired = faults.iter().rfind(|fired| Some(fired.index) == hold.fault);
-            let ended = match fired.and_then(|fired| fired.ended_at) {
+            let ended = match hold.fault.and_then(|fault| *ends.get(&fault)?) {
                 // The times of faults count from the start of the workloads.
                 Some(at) => start + at.since(Time::ZERO),
                 None => end,

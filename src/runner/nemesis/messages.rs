@@ -102,7 +102,7 @@ impl Nemesis {
             machine,
             TraceKind::FaultHit { index, detail, from: (*hit.from).into(), to: (*hit.to).into() },
         );
-        if !state.faults.iter().any(|fired| fired.index == index) {
+        if !state.faults.iter().rev().any(|fired| fired.index == index) {
             state.faults.push(FiredFault { index, at, ended_at: None, resolved, refused: None });
         }
     }

@@ -6,6 +6,7 @@
 //! `faultline-scenario`.
 
 mod admission;
+mod agenda;
 mod budget;
 mod combined;
 mod disk;
@@ -70,6 +71,9 @@ pub(crate) struct Nemesis {
     rules: BTreeMap<RuleId, usize>,
     /// The schedule has message faults.
     has_message_faults: bool,
+    /// The start of each disk fault that has had no effect yet, in the scenario's time, by its
+    /// index.
+    idle_disk_faults: BTreeMap<usize, Time>,
     /// The index of the fault that each admin client works for.
     administrators: BTreeMap<String, usize>,
     /// Machines that were asked to shut down in an orderly way and may still be at it.
@@ -93,9 +97,6 @@ impl Nemesis {
         clients: Vec<String>,
         started_at: Time,
     ) -> Nemesis {
-        let mut times = cluster.testbed.rng("fault-times");
-        let entries =
-            variant.faults.iter().map(|fault| ScheduledFault::new(fault, &mut times)).collect();
         let brokers = cluster.broker_machines();
         let controllers = cluster.controllers.clone();
         let others = others_in_racks(&variant.cluster)
@@ -109,16 +110,12 @@ impl Nemesis {
         let members = variant.workloads.iter().filter_map(member).collect();
         let without_group = variant.consumers().filter(|(.., membership)| membership.is_none());
         let plain_consumers = without_group.map(|(name, ..)| name.clone()).collect();
-        let schedule = Schedule {
-            entries,
-            brokers,
-            racks,
-            controllers,
-            clients,
-            members,
-            awaits_topics: false,
-            acting: None,
-        };
+        let mut schedule =
+            Schedule { brokers, racks, controllers, clients, members, ..Schedule::default() };
+        let mut times = cluster.testbed.rng("fault-times");
+        for fault in &variant.faults {
+            schedule.add(fault, &mut times);
+        }
 
         let has_message_faults = needs_frame_reader(variant);
         if has_message_faults {
@@ -154,6 +151,7 @@ impl Nemesis {
             loads: BTreeMap::new(),
             rules: BTreeMap::new(),
             has_message_faults,
+            idle_disk_faults: BTreeMap::new(),
             administrators: BTreeMap::new(),
             shutting_down: Vec::new(),
             restarts: Vec::new(),
@@ -202,18 +200,15 @@ impl Nemesis {
                 )
         };
         let is_held = |machine: &String| {
-            let mut holds = self.schedule.entries.iter().filter(holds_forever);
+            let mut holds = self.schedule.running().map(|(_, entry)| entry).filter(holds_forever);
             holds.any(|entry| entry.resolved.contains(machine))
         };
-        self.restarts.iter().all(|(machine, _)| is_held(machine))
-            && !self.schedule.entries.iter().any(ScheduledFault::is_timed)
+        self.restarts.iter().all(|(machine, _)| is_held(machine)) && !self.schedule.has_timed()
     }
 
     /// The schedule has nothing left to begin or to end.
     pub fn is_over(&self) -> bool {
-        self.schedule.entries.iter().all(ScheduledFault::has_ended)
-            && self.shutting_down.is_empty()
-            && self.restarts.is_empty()
+        self.schedule.is_over() && self.shutting_down.is_empty() && self.restarts.is_empty()
     }
 
     /// Boots the machines that are due to restart after a controlled shutdown. Returns whether all
@@ -318,7 +313,7 @@ impl Nemesis {
         let state = &mut *self.cluster.recorder.state();
         for (administrator, index) in &self.administrators {
             if let Some(Err(error)) = state.admin_done.get(administrator)
-                && let Some(fired) = state.faults.iter_mut().find(|fired| fired.index == *index)
+                && let Some(fired) = state.faults.iter_mut().rfind(|fired| fired.index == *index)
             {
                 fired.refused = Some(error.clone());
             }
@@ -496,11 +491,16 @@ impl Injector for Nemesis {
         }
 
         let at = self.scenario_time(now);
+        let ScheduledFault { fault, disk_faults, .. } = &self.schedule.entries[index];
         if roll.is_some() {
             // It fires with its first turn.
-        } else if messages::message_fault(&self.schedule.entries[index].fault.action).is_some() {
+        } else if messages::message_fault(&fault.action).is_some() {
             // It fires when it hits its first message.
-        } else if self.schedule.entries[index].disk_faults.is_empty() {
+        } else if disk_faults.is_empty() {
+            if matches!(fault.action, Action::Process(ProcessAction::ProcessingFails { .. })) {
+                let position = state.faults.len();
+                state.processing_faults.push(position);
+            }
             state.faults.push(FiredFault {
                 index,
                 at,
@@ -510,7 +510,7 @@ impl Injector for Nemesis {
             });
         } else {
             // It fires with the first operation on the disk that it has an effect on.
-            self.schedule.entries[index].idle_since = Some(at);
+            self.idle_disk_faults.insert(index, at);
         }
     }
 
@@ -532,7 +532,7 @@ impl Injector for Nemesis {
         }
 
         let mut state = self.cluster.recorder.state();
-        if let Some(fired) = state.faults.iter_mut().find(|fired| fired.index == index) {
+        if let Some(fired) = state.faults.iter_mut().rfind(|fired| fired.index == index) {
             fired.ended_at = Some(self.scenario_time(now));
         }
     }

@@ -214,7 +214,7 @@ impl Nemesis {
         let at = self.scenario_time(now);
 
         let faults = &mut self.cluster.recorder.state().faults;
-        match faults.iter_mut().find(|fired| fired.index == index) {
+        match faults.iter_mut().rfind(|fired| fired.index == index) {
             Some(fired) => fired.resolved.extend(resolved),
             None => faults.push(FiredFault { index, at, ended_at: None, resolved, refused: None }),
         }

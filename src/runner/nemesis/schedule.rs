@@ -9,6 +9,7 @@ use faultline_scenario::{
 use faultline_world::sim::{DiskScope, FaultId};
 use faultline_world::{Rng, Time};
 
+use super::agenda::Agenda;
 use super::view::ClusterView;
 
 /// The faults for one cluster, and the machines that their targets can mean.
@@ -16,7 +17,9 @@ use super::view::ClusterView;
 pub struct Schedule {
     /// The fault whose effects are being applied at this moment.
     pub acting: Option<usize>,
+    /// Only [`Schedule::add`] may add one.
     pub entries: Vec<ScheduledFault>,
+    pub(super) agenda: Agenda,
     pub brokers: Vec<String>,
     /// The machines that are in a rack, each with that rack.
     pub racks: Vec<(String, String)>,
@@ -43,8 +46,6 @@ pub struct ScheduledFault {
     next_switch: Option<Switch>,
     /// Set while a rolling restart runs.
     pub(super) next_look: Option<Time>,
-    /// The start of a disk fault that has had no effect yet, in the scenario's time.
-    pub(super) idle_since: Option<Time>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,9 +77,49 @@ struct Switch {
     periods_left: Option<u32>,
 }
 
+impl Schedule {
+    /// Appends a fault, and draws the times that it gives as ranges.
+    pub fn add(&mut self, fault: &Fault, rng: &mut Rng) {
+        let index = self.entries.len();
+        let entry = ScheduledFault::new(fault, rng);
+        match (&entry.fault.when, entry.fault.not_before) {
+            (&When::At(after), _) | (When::Condition(_), Some((after, _))) => {
+                self.agenda.plan(index, after)
+            }
+            (When::Condition(_), None) => self.agenda.watch(index),
+        }
+        self.entries.push(entry);
+    }
+
+    /// Whether all faults have ended.
+    pub fn is_over(&self) -> bool {
+        self.agenda.is_empty()
+    }
+
+    /// Whether any fault [is timed](ScheduledFault::is_timed).
+    pub(super) fn has_timed(&self) -> bool {
+        self.agenda.next_planned().is_some() || self.watched().any(|(_, entry)| entry.is_timed())
+    }
+
+    /// The faults that a condition or the clock can change at any step, each with its index.
+    pub(super) fn watched(&self) -> impl Iterator<Item = (usize, &ScheduledFault)> + Clone {
+        self.agenda.watched().iter().map(|index| (*index, &self.entries[*index]))
+    }
+
+    /// The running faults in no order, each with its index.
+    pub(super) fn running(&self) -> impl Iterator<Item = (usize, &ScheduledFault)> {
+        let live = self.agenda.live().map(|index| (index, &self.entries[index]));
+        live.filter(|(_, entry)| matches!(entry.state, FaultState::Started(_)))
+    }
+
+    fn mark_ended(&mut self, index: usize) {
+        self.entries[index].state = FaultState::Ended;
+        self.agenda.remove(index);
+    }
+}
+
 impl ScheduledFault {
-    /// Draws the times that the fault gives as ranges.
-    pub fn new(fault: &Fault, rng: &mut Rng) -> ScheduledFault {
+    fn new(fault: &Fault, rng: &mut Rng) -> ScheduledFault {
         ScheduledFault {
             fault: fault.drawn(rng),
             disk_faults: Vec::new(),
@@ -87,7 +128,6 @@ impl ScheduledFault {
             links: Vec::new(),
             next_switch: None,
             next_look: None,
-            idle_since: None,
         }
     }
 
@@ -159,35 +199,42 @@ pub trait Injector: Machines + ClusterView + Sized {
 
     /// Starts, switches and ends every fault that is due.
     fn advance(&mut self, now: Time) {
+        let origin = self.origin();
+        self.schedule_mut().agenda.watch_due(origin, now);
+
         // A fault may be the condition of another one, so each change restarts the search.
-        let mut index = 0;
-        while index < self.schedule().entries.len() {
+        let mut position = 0;
+        while let Some(&index) = self.schedule().agenda.watched().get(position) {
             let has_changed = step(self, index, now);
-            index = if has_changed { 0 } else { index + 1 };
+            position = if has_changed { 0 } else { position + 1 };
         }
     }
 
     /// The next time at which a fault starts, switches or ends by the clock.
     fn deadline(&self) -> Option<Time> {
         let origin = self.origin();
-        let entries = self.schedule().entries.iter();
-        let switches = entries.clone().filter_map(|entry| Some(entry.switch()?.at));
-        switches.chain(entries.filter_map(|entry| entry.start_or_end(origin))).min()
+        let planned = self.schedule().agenda.next_planned().map(|after| origin + after);
+        let watched = self.schedule().watched();
+        let switches = watched.clone().filter_map(|(_, entry)| Some(entry.switch()?.at));
+        let changes = watched.filter_map(|(_, entry)| entry.start_or_end(origin));
+        switches.chain(changes).chain(planned).min()
     }
 
     /// Marks a fault as ended. It undoes nothing.
     fn finish(&mut self, index: usize, now: Time) {
-        self.schedule_mut().entries[index].state = FaultState::Ended;
+        self.schedule_mut().mark_ended(index);
         self.on_end(index, now);
     }
 
     /// Marks all running network faults as ended, after the network was healed.
     fn finish_network_faults(&mut self, now: Time) {
-        for index in 0..self.schedule().entries.len() {
-            let entry = &self.schedule().entries[index];
-            if entry.fault.action.is_of_network() && matches!(entry.state, FaultState::Started(_)) {
-                self.finish(index, now);
-            }
+        let running = self.schedule().running();
+        let of_network = running.filter(|(_, entry)| entry.fault.action.is_of_network());
+        let mut indexes = Vec::from_iter(of_network.map(|(index, _)| index));
+        indexes.sort_unstable();
+
+        for index in indexes {
+            self.finish(index, now);
         }
     }
 }
@@ -231,7 +278,7 @@ fn advance(injector: &mut impl Injector, index: usize, now: Time) -> bool {
             Turn::AskAgain(at) => {
                 injector.schedule_mut().entries[index].state = FaultState::Armed(at)
             }
-            Turn::Never => injector.schedule_mut().entries[index].state = FaultState::Ended,
+            Turn::Never => injector.schedule_mut().mark_ended(index),
         },
         FaultState::Started(Some(until)) if until <= now => end(injector, index, now),
         FaultState::Started(_) if entry.switch().is_some_and(|switch| switch.at <= now) => {
@@ -265,7 +312,7 @@ fn begin(injector: &mut impl Injector, index: usize, now: Time) {
     };
     if hits_nothing {
         // Nothing is recorded, so the verdict says that the fault never fired.
-        injector.schedule_mut().entries[index].state = FaultState::Ended;
+        injector.schedule_mut().mark_ended(index);
         return;
     }
 
@@ -279,6 +326,9 @@ fn begin(injector: &mut impl Injector, index: usize, now: Time) {
         is_on: true,
         periods_left: cycle.count.map(|count| count - 1),
     });
+    if fault.duration.is_none() && entry.next_switch.is_none() && fault.action.roll().is_none() {
+        injector.schedule_mut().agenda.let_last(index);
+    }
 
     if let Action::Admin(action) = &fault.action {
         injector.administer(index, action);

@@ -106,6 +106,8 @@ pub struct RunState {
     traced_violations: usize,
     pub topics: Topics,
     pub faults: Vec<FiredFault>,
+    /// The positions in `faults` of those that make the processing of records fail.
+    pub(crate) processing_faults: Vec<usize>,
     /// The faults that have begun, by index, with their targets resolved to fixed machines.
     pub pinned: BTreeMap<usize, faultline_scenario::Fault>,
     pub admissions: BTreeMap<usize, faultline_trace::outcome::Admission>,

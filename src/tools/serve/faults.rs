@@ -46,15 +46,13 @@ impl Faults {
     /// Reads the file of faults, if the options name one.
     pub fn load(settings: &Settings) -> anyhow::Result<Faults> {
         let layout = Layout::of(settings)?;
-        let schedule = Schedule {
-            brokers: layout.brokers.keys().map(|id| format!("broker-{id}")).collect(),
-            controllers: (1..=layout.controllers.len())
-                .map(|number| format!("controller-{number}"))
-                .collect(),
-            clients: vec![CLIENTS.to_owned()],
-            awaits_topics: true,
-            ..Schedule::default()
-        };
+        let mut schedule = Schedule::default();
+        schedule.brokers = layout.brokers.keys().map(|id| format!("broker-{id}")).collect();
+        schedule.controllers =
+            (1..=layout.controllers.len()).map(|number| format!("controller-{number}")).collect();
+        schedule.clients = vec![CLIENTS.to_owned()];
+        schedule.awaits_topics = true;
+
         let highest = layout.brokers.keys().next_back().map_or(0, |id| id.0.unsigned_abs());
         let nodes = (highest, layout.controllers.len() as u32);
         let mut faults = Faults { schedule, fired: BTreeSet::new(), nodes, origin: real::now() };
@@ -65,7 +63,7 @@ impl Faults {
         let mut rng = Rng::seed_from_u64(std::process::id().into());
         for mut fault in faultline_scenario::parse_faults(path, &text, nodes, check)? {
             faults.schedule.clients.extend(qualify_clients(&mut fault));
-            faults.schedule.entries.push(ScheduledFault::new(&fault, &mut rng));
+            faults.schedule.add(&fault, &mut rng);
         }
         Ok(faults)
     }
@@ -96,15 +94,13 @@ impl Faults {
             bail!("only the file of --faults can introduce `{client}`");
         }
 
-        self.schedule
-            .entries
-            .push(ScheduledFault::new(&fault, &mut Rng::seed_from_u64(now.as_nanos() as u64)));
+        self.schedule.add(&fault, &mut Rng::seed_from_u64(now.as_nanos() as u64));
         Ok(())
     }
 
     /// Resolves when it is time for [`Faults::advance`], and never after all faults have ended.
     pub async fn tick(&self) {
-        if self.schedule.entries.iter().all(ScheduledFault::has_ended) {
+        if self.schedule.is_over() {
             std::future::pending::<()>().await;
         }
         tokio::time::sleep(TICK).await;
