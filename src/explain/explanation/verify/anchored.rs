@@ -134,14 +134,15 @@ impl Verifier<'_> {
 
         let pinned = self.outcome.pinned.get(&index);
         let has_turns = pinned.is_some_and(|pinned| pinned.action.roll().is_some());
-        let end = self.after(at).find(|event| match &event.what {
+        let mut later = self.rare_events().skip_while(|(number, _)| *number <= at);
+        let end = later.find(|(_, event)| match &event.what {
             TraceKind::FaultEnded { index: ended, targets: of_end } => {
                 *ended == index && (!has_turns || of_end == targets)
             }
             _ => false,
         });
         let start_ms = self.ms(self.trace[at].at);
-        let mut end_ms = end.map(|end| self.ms(end.at)).filter(|end_ms| *end_ms != start_ms);
+        let mut end_ms = end.map(|(_, end)| self.ms(end.at)).filter(|end_ms| *end_ms != start_ms);
 
         let hits_client = self.variant.workloads.iter().any(|it| targets.contains(it.name()));
         let stops = [ProcessAction::Crash, ProcessAction::ControlledShutdown].map(Into::into);

@@ -1,9 +1,9 @@
 //! Checks a statement against the events, the history and the scenario, as plainly as possible.
 //!
 //! The documentation of [`Fact`] is the specification. This module uses neither the queries nor the
-//! timeline, and keeps no index. It shares only the description of a fault, the list of suspected
-//! defects and the checks of the history. Each check is a few scans of the run. It checks that a
-//! fact is true, and not that it is a cause.
+//! timeline, and its only index is a list of the events that are not routine. It shares only the
+//! description of a fault, the list of suspected defects and the checks of the history. Each check
+//! is a few scans of the run. It checks that a fact is true, and not that it is a cause.
 
 mod anchored;
 mod copies;
@@ -29,6 +29,7 @@ pub struct Verifier<'a> {
     variant: &'a Variant,
     outcome: &'a RunOutcome,
     trace: &'a Trace,
+    rare: OnceCell<Vec<(usize, &'a TraceEvent)>>,
     anomalies: OnceCell<Cow<'a, Anomalies>>,
 }
 
@@ -36,7 +37,7 @@ impl<'a> Verifier<'a> {
     /// `trace` must have all events of the partitions that the statements name, and all that are
     /// not routine.
     pub fn new(variant: &'a Variant, outcome: &'a RunOutcome, trace: &'a Trace) -> Verifier<'a> {
-        Verifier { variant, outcome, trace, anomalies: OnceCell::new() }
+        Verifier { variant, outcome, trace, rare: OnceCell::new(), anomalies: OnceCell::new() }
     }
 
     /// Saves a second check of the history, which would give the same `anomalies`.
@@ -93,6 +94,15 @@ impl<'a> Verifier<'a> {
 
     fn after(&self, at: usize) -> impl Iterator<Item = &'a TraceEvent> {
         self.trace.range(at + 1..usize::MAX).map(|(_, event)| event)
+    }
+
+    /// The events that are not [routine](TraceKind::is_routine), each with its number. They are few
+    /// even in a run with many records.
+    fn rare_events(&self) -> impl Iterator<Item = (usize, &'a TraceEvent)> {
+        let rare = self.rare.get_or_init(|| {
+            self.trace.numbered().filter(|(_, event)| !event.what.is_routine()).collect()
+        });
+        rare.iter().copied()
     }
 
     fn has_partition(&self, partition: Name) -> bool {

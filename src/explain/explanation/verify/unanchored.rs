@@ -167,7 +167,7 @@ impl Verifier<'_> {
         };
 
         let mut waits = Vec::new();
-        for event in self.trace.iter().filter(|event| event.machine == client) {
+        for (_, event) in self.rare_events().filter(|(_, event)| event.machine == client) {
             if let TraceKind::Waited {
                 partition: of,
                 since,
@@ -206,17 +206,23 @@ impl Verifier<'_> {
         from_ms: u64,
         until_ms: u64,
     ) -> Option<(u64, u64)> {
-        let events =
-            || self.trace.iter().filter(|it| (from_ms..=until_ms).contains(&self.ms(it.at)));
-        let sent = events().filter(|event| is_send(event, partition)).count();
-        let done = match group {
-            Some(group) => {
-                let members = self.members(group)?;
-                events().filter_map(|event| processed(event, &members, partition)).count()
-            }
-            None => events().filter(|event| is_ack(event, partition)).count(),
+        let members = match group {
+            Some(group) => Some(self.members(group)?),
+            None => None,
         };
-        Some((sent as u64, done as u64))
+        let is_done = |event: &TraceEvent| match &members {
+            Some(members) => processed(event, members, partition).is_some(),
+            None => is_ack(event, partition),
+        };
+        let is_within = |event: &TraceEvent| (from_ms..=until_ms).contains(&self.ms(event.at));
+
+        let mut sent = 0;
+        let mut done = 0;
+        for event in self.trace {
+            sent += u64::from(is_send(event, partition) && is_within(event));
+            done += u64::from(is_done(event) && is_within(event));
+        }
+        Some((sent, done))
     }
 
     fn has_polled(&self, client: Name, partition: Name, offset: i64, at_ms: u64) -> bool {
@@ -273,7 +279,7 @@ impl Verifier<'_> {
     /// Whether a member owned so many partitions at some moment of this millisecond.
     fn owns(&self, member: Name, count: usize, at_ms: u64) -> bool {
         let mut is_so = false;
-        for event in self.trace.iter().filter(|event| event.machine == member) {
+        for (_, event) in self.rare_events().filter(|(_, event)| event.machine == member) {
             let has_count = match &event.what {
                 TraceKind::Member(MemberEvent::Owns { partitions }) => partitions.len() == count,
                 TraceKind::Member(MemberEvent::Ended { .. }) => false,
@@ -320,11 +326,11 @@ impl Verifier<'_> {
 
     /// The operations of a machine that can have returned records.
     fn polls(&self, client: &str) -> impl Iterator<Item = Operation<'_>> {
-        let process_of = |event: &TraceEvent| match event.what {
+        let process_of = |(_, event): (usize, &TraceEvent)| match event.what {
             TraceKind::Process { process } if *event.machine == *client => Some(process),
             _ => None,
         };
-        let processes: FxHashSet<i64> = self.trace.iter().filter_map(process_of).collect();
+        let processes: FxHashSet<i64> = self.rare_events().filter_map(process_of).collect();
         self.outcome
             .history
             .iter()
