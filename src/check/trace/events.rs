@@ -67,7 +67,8 @@ impl Trace {
 
     /// The event with this number, if it was kept.
     pub fn get(&self, number: usize) -> Option<&TraceEvent> {
-        self.range(number..number + 1).next().map(|(_, event)| event)
+        let position = self.position(number);
+        self.events.get(position).filter(|_| self.number(position) == number)
     }
 
     /// The number of the first kept event that is not `is_before`, as [`slice::partition_point`]

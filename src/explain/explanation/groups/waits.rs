@@ -13,6 +13,7 @@ use faultline_trace::{Awaited, Handling, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
 
 use super::is_end;
 use super::work::{Failure, removal, settled_share};
@@ -537,17 +538,18 @@ impl ExplanationBuilder<'_, '_> {
             return;
         }
 
-        let mut total = 0;
+        let mut counts = FxHashMap::<Name, usize>::default();
         let mut keys = BTreeMap::<Option<&str>, usize>::new();
-        for (_, send) in run.outcome.history.sends().filter(|(it, _)| it.kind == EventType::Invoke)
-        {
-            if topic_of(&send.key) == topic_of(&partition) {
-                total += 1;
-            }
-            if send.key == partition {
-                *keys.entry(send.record_key).or_default() += 1;
+        for call in run.outcome.history.iter().filter(|it| it.kind == EventType::Invoke) {
+            for send in call.sends() {
+                *counts.entry(send.key).or_default() += 1;
+                if send.key == partition {
+                    *keys.entry(send.record_key).or_default() += 1;
+                }
             }
         }
+        counts.retain(|other, _| topic_of(other) == topic_of(&partition));
+        let total: usize = counts.values().sum();
 
         // A key is hot with twice the share of a partition, or with two thirds of all sends.
         if let Some((key, sends)) =

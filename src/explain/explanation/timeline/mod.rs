@@ -183,7 +183,7 @@ impl IndexedRun<'_> {
     fn changes(&self) -> &[usize] {
         self.changes.get_or_init(|| {
             let events = self.trace.range(self.after(self.outcome.started_at)..usize::MAX);
-            events.map(|(at, _)| at).filter(|at| is_change(self, *at)).collect()
+            events.filter(|(_, event)| is_change(event)).map(|(at, _)| at).collect()
         })
     }
 

@@ -8,7 +8,7 @@ use faultline_protocol::observe::{
 use faultline_protocol::{BrokerId, topic_of};
 use faultline_scenario::Workload;
 use faultline_statement::Fact;
-use faultline_trace::{Because, MemberEvent, TraceKind, broker_of};
+use faultline_trace::{Because, MemberEvent, TraceEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
 use indexmap::IndexSet;
 
@@ -161,8 +161,7 @@ impl Scope {
 
 /// Whether an event changes a state, applies a setting or reports an error. Only such events are
 /// looked at, beside the steps of the witness and the waits of its clients.
-pub(super) fn is_change(run: &IndexedRun<'_>, at: usize) -> bool {
-    let event = &run.trace[at];
+pub(super) fn is_change(event: &TraceEvent) -> bool {
     match &event.what {
         // The line of the fault already says that a machine stops.
         TraceKind::Stopped { .. }
