@@ -35,6 +35,7 @@
 mod checks;
 mod clients;
 mod diagnose;
+mod disturbances;
 mod events;
 mod explanation;
 pub mod faults;

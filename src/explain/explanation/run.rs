@@ -9,17 +9,20 @@ use faultline_account::{Account, Period};
 use faultline_checker::{CheckName, Checker, RunOutcome};
 use faultline_protocol::observe::{BrokerEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerId, machine_of};
-use faultline_scenario::{Action, ProcessAction, Variant, Workload};
+use faultline_scenario::{Action, Variant, Workload};
 use faultline_statement::Anchor;
 use faultline_timeline::leaders::Leadership;
 use faultline_timeline::logs::Holdings;
 use faultline_timeline::records::Sent;
-use faultline_trace::{Because, MemberEvent, OperationError, Trace, TraceEvent, TraceKind};
+use faultline_trace::{
+    Because, MemberEvent, OperationError, SUPERVISOR, Trace, TraceEvent, TraceKind,
+};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 
 use crate::Explanation;
+use crate::disturbances::Disturbances;
 use crate::groups::{Polls, Work};
 use crate::path::{Cuts, Handover};
 use crate::sends::SendSteps;
@@ -80,6 +83,11 @@ pub struct IndexedRun<'a> {
     pub(crate) moments_of_sends: RefCell<FxHashMap<SendsAlike, Time>>,
     /// The events at which brokers have sent old records.
     pub(crate) old_reads: Vec<usize>,
+    /// The starts and the ends of each fault, by its index.
+    by_fault: FxHashMap<usize, Vec<usize>>,
+    pub(crate) disturbances: OnceCell<Disturbances<'a>>,
+    /// The [siblings](crate::waiting::siblings) of each partition, once they were asked for.
+    pub(crate) siblings: RefCell<FxHashMap<Name, Vec<Name>>>,
     /// The messages that faults have hit.
     pub(crate) hits: Vec<usize>,
     /// The steps of the sends to each partition, once an explanation has asked for one.
@@ -135,6 +143,9 @@ impl<'a> IndexedRun<'a> {
             cuts: Cuts::default(),
             moments_of_sends: RefCell::default(),
             old_reads: Vec::new(),
+            by_fault: FxHashMap::default(),
+            disturbances: OnceCell::new(),
+            siblings: RefCell::default(),
             hits: Vec::new(),
             holdings: RefCell::default(),
             works: RefCell::default(),
@@ -205,6 +216,9 @@ impl<'a> IndexedRun<'a> {
             TraceKind::Committed { .. } => self.commits.entry(event.machine).or_default().push(at),
             TraceKind::ReadFailed { partition: Some(partition), .. } => {
                 self.read_failures.entry(partition).or_default().push(at)
+            }
+            TraceKind::FaultStarted { index, .. } | TraceKind::FaultEnded { index, .. } => {
+                self.by_fault.entry(index).or_default().push(at)
             }
             TraceKind::FaultHit { .. } => self.hits.push(at),
             TraceKind::Member(MemberEvent::Owns { .. } | MemberEvent::Ended { .. }) => {
@@ -386,9 +400,22 @@ impl<'a> IndexedRun<'a> {
         &self,
         before: usize,
     ) -> impl DoubleEndedIterator<Item = (usize, &'a Action, &'a [String])> {
-        let events = self.machine_events(faultline_trace::SUPERVISOR.into(), 0..before);
-        events.filter_map(|(at, what)| match what {
-            TraceKind::FaultStarted { index, targets } => {
+        self.faults_among(self.by_machine.get(SUPERVISOR), before)
+    }
+
+    /// The starts of the fault with this index before an event. A rolling restart has several.
+    pub(crate) fn starts_of(&self, fault: usize, before: usize) -> impl Iterator<Item = usize> {
+        self.faults_among(self.by_fault.get(&fault), before).map(|(start, ..)| start)
+    }
+
+    /// Those of [`Self::faults`] that start at one of these events.
+    pub(crate) fn faults_among(
+        &self,
+        events: Option<&Vec<usize>>,
+        before: usize,
+    ) -> impl DoubleEndedIterator<Item = (usize, &'a Action, &'a [String])> {
+        self.among(events, 0..before).filter_map(|(at, what)| match what {
+            TraceKind::FaultStarted { index, targets } if *self.machine(at) == *SUPERVISOR => {
                 Some((at, &self.variant.faults.get(*index)?.action, &targets[..]))
             }
             _ => None,
@@ -400,13 +427,7 @@ impl<'a> IndexedRun<'a> {
         if self.workload(client)?.program().is_some() {
             return None;
         }
-
-        let (start, ..) = self.faults(at).find(|(start, action, targets)| {
-            matches!(action, Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_)))
-                && targets.iter().any(|target| **target == *client)
-                && self.fault_end(*start).is_none_or(|end| end >= at)
-        })?;
-        Some(start)
+        self.lasting_crash(&client, at)
     }
 
     /// The end of the fault that started at an event.
@@ -419,12 +440,14 @@ impl<'a> IndexedRun<'a> {
             TraceKind::FaultStarted { targets, .. } => targets == ended,
             _ => false,
         };
-        self.first_event(self.machine(start), start..usize::MAX, |what| match what {
-            TraceKind::FaultEnded { index, targets } => {
-                *index == fault && (!is_roll || is_same_turn(targets))
+        let mut later = self.among(self.by_fault.get(&fault), start..usize::MAX);
+        let (end, _) = later.find(|(at, what)| match what {
+            TraceKind::FaultEnded { targets, .. } => {
+                self.machine(*at) == self.machine(start) && (!is_roll || is_same_turn(targets))
             }
             _ => false,
-        })
+        })?;
+        Some(end)
     }
 
     pub(crate) fn workload(&self, client: Name) -> Option<&'a Workload> {

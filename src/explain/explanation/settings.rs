@@ -124,7 +124,8 @@ impl<'a> IndexedRun<'a> {
         key: &str,
         before: usize,
     ) -> Option<(usize, &'a String)> {
-        let changes = self.faults(before).filter_map(|(at, action, _)| {
+        let faults = self.faults_among(Some(self.reconfigurations()), before);
+        faults.rev().find_map(|(at, action, _)| {
             let config = match (action, owner) {
                 (_, Owner::Client(_) | Owner::Mirror) => return None,
                 (
@@ -140,8 +141,7 @@ impl<'a> IndexedRun<'a> {
             };
             let (_, value) = config.iter().find(|(name, _)| name.ends_with(key))?;
             Some((at, value))
-        });
-        changes.max()
+        })
     }
 }
 

@@ -87,10 +87,7 @@ impl IndexedRun<'_> {
         let from = self.trace[began].at;
         let until = self.trace[decided].at;
 
-        let is_paused =
-            self.outcome.holds.iter().any(|(place, it)| {
-                *place == (member, None) && it.from <= until && from <= it.until
-            });
+        let is_paused = self.holds_during((member, None), Period { from, until }).next().is_some();
         let works = |it: Wait| it.awaited == Awaited::Processing && it.period.from <= from;
         self.wait(member, None, until).is_some_and(works) && !is_paused
     }

@@ -227,13 +227,16 @@ impl Walk<'_, '_> {
         let mut scratch = ExplanationBuilder::scratch(run, self.subject.partition);
         scratch.decide_party(self.subject, self.party, now);
         let named = scratch.into_faults();
-        let (start, index) = run.faults(run.after(now)).rev().find_map(|(start, ..)| {
-            let index = run.fault_of(start).filter(|index| named.contains(&(index + 1)))?;
+        let present = run.after(now);
+        let starts = named.iter().flat_map(|number| run.starts_of(number - 1, present));
+        let releasing = starts.filter_map(|start| {
+            let index = run.fault_of(start)?;
             let end =
                 run.fault_end(start).filter(|_| !ends_by_count(&run.variant.faults[index]))?;
             let is_its_end = moment.contains(&end) || (may_have_outlasted && end >= moment.end);
             if is_its_end { Some((start, index)) } else { None }
-        })?;
+        });
+        let (start, index) = releasing.max()?;
 
         let began = run.trace[start].at;
         let since = self.last_choice_of_broker(seen, Period { from: began, until: now });

@@ -11,7 +11,7 @@ use faultline_world::name::Name;
 use faultline_world::sim::{Hold, Place};
 use itertools::Itertools as _;
 
-use super::{ROUND_TRIP, ROUTINE, Wait, idle_limit, siblings};
+use super::{ROUND_TRIP, ROUTINE, Wait, idle_limit};
 use crate::IndexedRun;
 use crate::explanation::ExplanationBuilder;
 use crate::run::host;
@@ -34,43 +34,31 @@ impl IndexedRun<'_> {
 
     /// The same, even if it is no longer than is routine.
     fn any_hold(&self, place: Place, now: Time) -> Option<(usize, &Hold)> {
-        self.outcome
-            .holds
-            .iter()
-            .filter(|(held, hold)| *held == place && hold.from <= now && now <= hold.until)
-            .filter_map(|(_, hold)| Some((hold.fault? + 1, hold)))
-            .max_by_key(|(_, hold)| hold.longest)
+        let (_, hold) = self
+            .holds_during(place, Period { from: now, until: now })
+            .filter(|(_, hold)| hold.fault.is_some())
+            .max_by_key(|(position, hold)| (hold.longest, *position))?;
+        Some((hold.fault? + 1, hold))
     }
 
     /// Whether data has queued on a link in a period, although no fault slows it.
     pub(super) fn is_saturated(&self, link: [Name; 2], period: Period) -> bool {
-        self.queues(link).any(|queue| queue.from <= period.until && period.from <= queue.until)
+        self.queues(link, period).next().is_some()
     }
 
-    /// The holds of a link that no fault has caused.
-    fn queues(&self, [from, to]: [Name; 2]) -> impl Iterator<Item = &Hold> {
-        self.outcome
-            .holds
-            .iter()
-            .filter(move |(place, hold)| *place == (from, Some(to)) && hold.fault.is_none())
-            .map(|(_, hold)| hold)
+    /// The holds of a link in a period that no fault has caused.
+    fn queues(&self, [from, to]: [Name; 2], period: Period) -> impl Iterator<Item = &Hold> {
+        let holds = self.holds_during((from, Some(to)), period).map(|(_, hold)| hold);
+        holds.filter(|hold| hold.fault.is_none())
     }
 
     /// The start of the last fault that separates two machines at one moment. A hold shows such a
     /// fault only if one of them has sent something to the other.
     fn cut_between(&self, ends: [Name; 2], now: Time) -> Option<usize> {
-        use NetworkAction::{Heal, Isolate, Partition};
-        let present = self.after(now);
-
-        for (start, action, targets) in self.faults(present).rev() {
-            match action {
-                Action::Network(Heal) => return None,
-                Action::Network(Isolate | Partition { .. }) => {}
-                _ => continue,
-            }
-            if self.fault_end(start).is_some_and(|end| end < present) {
-                continue;
-            }
+        for start in self.separations(self.after(now)) {
+            let TraceKind::FaultStarted { index, targets } = &self.trace[start].what else {
+                unreachable!("a fault is named by its start")
+            };
 
             // Only the links between these two machines matter, and a cluster can have many others.
             let resolve = |target: &Target| {
@@ -78,7 +66,7 @@ impl IndexedRun<'_> {
                 machines.retain(|machine| ends.iter().any(|end| end.as_str() == machine));
                 machines
             };
-            let fault = self.outcome.pinned.get(&self.fault_of(start)?)?;
+            let fault = self.outcome.pinned.get(index)?;
             let (links, _) = fault.links(&resolve(&Target::Fixed(targets.to_vec())), &resolve);
             if !links.is_empty() {
                 return Some(start);
@@ -175,8 +163,9 @@ impl ExplanationBuilder<'_, '_> {
     /// Adds the bandwidth of a link, if the link was saturated in a period.
     pub(super) fn note_saturation(&mut self, [from, to]: [Name; 2], period: Period) {
         let run = self.run;
+        let always = Period { from: Time::ZERO, until: Time::from_nanos(u64::MAX) };
         if run.is_saturated([from, to], period)
-            && let Some(longest) = run.queues([from, to]).map(|queue| queue.longest).max()
+            && let Some(longest) = run.queues([from, to], always).map(|queue| queue.longest).max()
             && let Some(bandwidth) = topology::link(run.variant, &from, &to).bandwidth
         {
             let longest_ms = longest.as_millis() as u64;
@@ -273,7 +262,7 @@ impl ExplanationBuilder<'_, '_> {
         let run = self.run;
         let limit = idle_limit(run.variant)?;
 
-        let partitions = siblings(run.variant, self.partition);
+        let partitions = run.siblings(self.partition);
         let sends = run.trace.numbered().filter(|(_, it)| {
             it.machine == client
                 && matches!(

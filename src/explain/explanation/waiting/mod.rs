@@ -88,10 +88,13 @@ impl IndexedRun<'_> {
 
     /// Whether a fault has held up the process of a client at some moment of a period.
     pub(crate) fn was_paused(&self, client: Name, period: Period) -> bool {
-        self.outcome.holds.iter().any(|(place, hold)| {
-            *place == (client, None)
-                && period.within(Period { from: hold.from, until: hold.until }).is_some()
-        })
+        self.holds_during((client, None), period)
+            .any(|(_, hold)| period.within(Period { from: hold.from, until: hold.until }).is_some())
+    }
+
+    fn siblings(&self, partition: Name) -> Vec<Name> {
+        let mut known = self.siblings.borrow_mut();
+        known.entry(partition).or_insert_with(|| siblings(self.variant, partition)).clone()
     }
 
     /// The last request of a client among some events that a fault rejected, with this error or
@@ -319,7 +322,7 @@ impl ExplanationBuilder<'_, '_> {
         let run = self.run;
         run.workload(producer)?.transactional_id()?;
 
-        let mut others = siblings(run.variant, self.partition).into_iter();
+        let mut others = run.siblings(self.partition).into_iter();
         let wait = others.find_map(|other| run.wait(producer, Some(other), now))?;
         self.blocker.wait = Some(wait);
         self.decide_indirect_wait(wait, needs, now)
@@ -346,7 +349,7 @@ impl ExplanationBuilder<'_, '_> {
 
         // A broker handles one request of a connection at a time, and a transaction needs all of
         // its partitions.
-        for other in siblings(run.variant, self.partition) {
+        for other in run.siblings(self.partition) {
             let leader = run.leader(other, run.after(now));
             let is_shared = wait.awaited == Awaited::Response && leader == wait.broker;
             if (is_shared || is_transactional)
@@ -548,17 +551,19 @@ impl ExplanationBuilder<'_, '_> {
         let until_ms = run.ms(period.until);
         let members = group.map(|it| run.members(it));
 
-        let events = run
-            .partition_events(partition, ALL)
-            .filter(|(at, _)| (from_ms..=until_ms).contains(&run.ms(run.trace[*at].at)));
+        let events = run.partition_events(partition, ALL);
+        let is_within = |(at, _): &(usize, &TraceKind)| {
+            (from_ms..=until_ms).contains(&run.ms(run.trace[*at].at))
+        };
         let is_done = |(at, what): &(usize, &TraceKind)| match &members {
             Some(members) => {
                 matches!(what, TraceKind::Processed { .. }) && members.contains(&run.machine(*at))
             }
             None => matches!(what, TraceKind::Acked { .. }),
         };
-        let done = events.clone().filter(is_done).count() as u64;
-        let sent = events.filter(|(_, what)| matches!(what, TraceKind::Sent { .. })).count() as u64;
+        let done = events.clone().filter(is_done).filter(is_within).count() as u64;
+        let sends = events.filter(|(_, what)| matches!(what, TraceKind::Sent { .. }));
+        let sent = sends.filter(is_within).count() as u64;
 
         if done > 0 && sent > done {
             self.say(Role::Cause, Fact::Pace { partition, group, from_ms, until_ms, sent, done });
