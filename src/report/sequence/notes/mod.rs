@@ -3,6 +3,7 @@
 
 mod changes;
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -127,6 +128,8 @@ impl<'a> Scope<'a> {
         }
 
         // The harm cannot come before a fault that it needs.
+        let needs = needs.map(|needs| BTreeSet::from_iter(needs.iter().copied()));
+        let needs = needs.as_ref();
         for event in capture.trace.iter() {
             if let TraceKind::FaultStarted { index, .. } = event.what
                 && needs.is_some_and(|needs| needs.contains(&(index + 1)))
@@ -236,50 +239,64 @@ impl<'a> Scope<'a> {
         leaders
     }
 
-    /// Whether the fault with this index has hit a message by the end of the diagram.
-    fn has_hit(&self, fault: usize) -> bool {
-        self.events().any(|(_, event)| {
-            matches!(event.what, TraceKind::FaultHit { index, .. } if index == fault)
-                && self.time(event) <= self.end
-        })
+    /// The indexes of the faults that have hit a message by the end of the diagram.
+    fn faults_with_hits(&self) -> BTreeSet<usize> {
+        let hits = self.events().filter_map(|(_, event)| match event.what {
+            TraceKind::FaultHit { index, .. } if self.time(event) <= self.end => Some(index),
+            _ => None,
+        });
+        hits.collect()
     }
 
     /// The faults to draw. If there are too many, the latest are kept.
-    fn find_faults(&self, needs: Option<&[usize]>) -> Vec<DrawnFault> {
+    fn find_faults(&self, needs: Option<&BTreeSet<usize>>) -> Vec<DrawnFault> {
+        let most = if needs.is_some() { 2 * FAULTS_MAX } else { FAULTS_MAX };
+        let is_relevant = self.relevance_of_faults(needs);
+
         let mut faults = Vec::new();
-        for (start, event) in self.events() {
+        for (start, event) in self.events().rev() {
             if let TraceKind::FaultStarted { index, .. } = event.what
                 && self.time(event) <= self.end
-                && self.is_relevant_fault(index, needs)
+                && is_relevant(index)
             {
                 faults.push(DrawnFault { index, start });
             }
+            if faults.len() == most {
+                break;
+            }
         }
-
-        let most = if needs.is_some() { 2 * FAULTS_MAX } else { FAULTS_MAX };
-        faults.drain(..faults.len().saturating_sub(most));
+        faults.reverse();
         faults
     }
 
-    /// Whether the explanation names a fault, or the harm needs it. Without an experiment, any
-    /// fault counts that may have touched the explanation.
-    fn is_relevant_fault(&self, index: usize, needs: Option<&[usize]>) -> bool {
-        let Some(fault) = self.capture.faults.get(&index) else { return false };
-        if self.explanation.root.contains(&(index + 1)) {
-            return true;
-        }
-        if let Some(needs) = needs {
-            return needs.contains(&(index + 1));
-        }
+    /// Returns a test of whether the explanation names the fault with an index, or the harm needs
+    /// it. Without an experiment, any fault counts that may have touched the explanation.
+    fn relevance_of_faults(&self, needs: Option<&BTreeSet<usize>>) -> impl Fn(usize) -> bool {
+        let with_hits = LazyCell::new(|| self.faults_with_hits());
+        let machines = LazyCell::new(|| {
+            let mut machines = self.machines();
+            machines.extend(self.awaited_brokers());
+            machines
+        });
 
-        match &fault.action {
-            Action::Network(action) if action.on_messages().is_some() => self.has_hit(index),
-            Action::Admin(_) => true,
-            _ if self.is_thin() => true,
-            _ => {
-                let mut machines = self.machines();
-                machines.extend(self.awaited_brokers());
-                faults::sides(fault).concat().iter().any(|hit| machines.contains(&Name::of(hit)))
+        move |index| {
+            let Some(fault) = self.capture.faults.get(&index) else { return false };
+            if self.explanation.root.contains(&(index + 1)) {
+                return true;
+            }
+            if let Some(needs) = needs {
+                return needs.contains(&(index + 1));
+            }
+
+            match &fault.action {
+                Action::Network(action) if action.on_messages().is_some() => {
+                    with_hits.contains(&index)
+                }
+                Action::Admin(_) => true,
+                _ if self.is_thin() => true,
+                _ => {
+                    faults::sides(fault).concat().iter().any(|it| machines.contains(&Name::of(it)))
+                }
             }
         }
     }

@@ -217,13 +217,13 @@ impl Dashboard<'_> {
         }
     }
 
-    /// The faults that have begun. One without an end is a moment.
-    fn fired(&self) -> Vec<(Range<Duration>, String)> {
+    /// The periods and the indexes of the faults that have begun. One without an end is a moment.
+    fn fired(&self) -> Vec<(Range<Duration>, usize)> {
         let mut fired = Vec::new();
-        for fault in &self.run.faults {
+        for (index, fault) in self.run.faults.iter().enumerate() {
             let Some(from) = fault.at_ms else { continue };
             let [from, to] = [from, fault.ended_ms.unwrap_or(from)].map(Duration::from_millis);
-            fired.push((from..to, fault.in_words(self.language)));
+            fired.push((from..to, index));
         }
         fired.sort_by_key(|(period, _)| period.start);
         fired
@@ -246,7 +246,8 @@ impl Dashboard<'_> {
         let place = self.panel(&self.say("faults"), &detail, rows * (BAR + 2) - 2);
 
         let mut clients = Introductions::new(self.run, self.language);
-        for ((period, words), row) in fired.into_iter().zip(0..rows) {
+        for ((period, index), row) in fired.into_iter().zip(0..rows) {
+            let words = self.run.faults[index].in_words(self.language);
             let text = self.times(&period) + &self.language.plain("colon") + &clients.apply(&words);
             let top = place.start + row * (BAR + 2);
             let span = self.span(period);
