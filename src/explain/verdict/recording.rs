@@ -1,5 +1,7 @@
 //! What identifies a run for its replay, and the faults as they really happened.
 
+use std::collections::BTreeMap;
+
 use faultline_checker::Admission;
 use faultline_checker::RunOutcome;
 use faultline_scenario::{Fault, Variant};
@@ -114,9 +116,11 @@ pub struct FaultReport {
 
 impl FaultReport {
     pub(crate) fn all(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {
+        let by_index = BTreeMap::from_iter(outcome.faults.iter().map(|fired| (fired.index, fired)));
+
         let mut reports = Vec::new();
         for (index, fault) in variant.faults.iter().enumerate() {
-            let fired = outcome.faults.iter().find(|fired| fired.index == index);
+            let fired = by_index.get(&index);
             reports.push(FaultReport {
                 at_ms: fired.map(|fired| fired.at.as_millis()),
                 ended_ms: fired.and_then(|fired| fired.ended_at).map(Time::as_millis),
