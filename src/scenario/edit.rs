@@ -137,11 +137,10 @@ impl Edit {
             Role::Program { .. } | Role::Command { .. } | Role::Companion { .. } => return false,
         };
 
-        let [own, _] = workload.entries(None);
         place == self.place
             && workload.membership().is_none_or(|member| self.concerns(&member.group))
             && self.topics.iter().any(|topic| workload.uses(topic))
-            && own.get(self.key.as_str()) != Some(&self.value)
+            && workload.entries(None)[0].get(self.key.as_str()) != Some(&self.value)
     }
 
     /// Whether it changes the producer of a member that writes to `output`.

@@ -3,6 +3,7 @@
 //! A setting meets a situation if it passes the search of `faultline fuzz`: first the named
 //! incidents, as far as `[tolerate]` admits them, and then random schedules.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use faultline_fuzz::Profile;

@@ -4,6 +4,7 @@ use faultline_explanation::{Wanted, explain};
 use faultline_run_report::{Answer, Look, answer, tried};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_statement::Mode;
+use faultline_trial::Workers;
 use faultline_verdict::Factor::{Defect, Fault};
 use faultline_verdict::{FixKind, Language, Limit};
 
