@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use faultline_protocol::topic_of;
 use faultline_trace::history::{EventType, Function, History, SentRecord};
 use faultline_world::name::Name;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 use crate::Timeline;
 use crate::deliveries::Delivery;
@@ -59,12 +59,13 @@ impl Reordered {
     /// `history` has the keys of the records.
     pub fn of(timeline: &Timeline, history: &History) -> Reordered {
         let sends = sends(timeline, history);
+        let turns = sends.values().map(|send| send.turn.1 as usize + 1).max().unwrap_or(0);
 
         // These have the processed record that was sent last. In the first, the key `None` stands
         // for all records of a producer.
         let mut by_producer = FxHashMap::default();
         let mut by_topic = FxHashMap::default();
-        let mut processed = FxHashSet::default();
+        let mut processed: FxHashMap<Name, Vec<bool>> = FxHashMap::default();
 
         let mut reordered = Reordered::default();
         for &Delivery { at, group, ref partition, value, .. } in timeline.deliveries() {
@@ -85,8 +86,10 @@ impl Reordered {
             }
             let newest = keep_newest(by_producer.entry((group, None, send.producer)), own);
 
-            let is_first_processing = processed.insert((group, send.turn));
-            if !is_first_processing {
+            let (_, number) = send.turn;
+            let of_group = processed.entry(group).or_insert_with(|| vec![false; turns]);
+            let was_processed = std::mem::replace(&mut of_group[number as usize], true);
+            if was_processed {
                 continue;
             }
 

@@ -5,7 +5,7 @@
 //! Kafka batches appends for `group.coordinator.append.linger.ms`, but we append every decision at
 //! once. So an append fails before it has changed the state, and nothing has to be rolled back.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::hash::Hash;
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ use faultline_log::batch::Header;
 use faultline_log::{Appender, EndMarker, VerificationGuard};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
 use faultline_world::{IoWait, Time};
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use super::timers::Timers;
 use super::{CoordinatorLog, ProducerIdAndEpoch, Stored, Ticket, decode_records, encode_records};
@@ -160,7 +162,8 @@ pub(super) struct PendingWrite<'a, S: CoordinatorShard> {
 
 /// The partitions of a coordinator's topic that this broker leads.
 pub(super) struct Runtime<S: CoordinatorShard> {
-    partitions: BTreeMap<i32, Context<S>>,
+    /// In the order of their indexes. Each request visits all, which is slow in a tree.
+    partitions: IndexMap<i32, Context<S>, FxBuildHasher>,
     /// The responses that needed no partition, or whose partition is gone.
     responses: Vec<(Ticket, S::Response)>,
     /// The earliest deadline of all partitions.
@@ -171,7 +174,7 @@ pub(super) struct Runtime<S: CoordinatorShard> {
 impl<S: CoordinatorShard> Default for Runtime<S> {
     fn default() -> Runtime<S> {
         Runtime {
-            partitions: BTreeMap::new(),
+            partitions: IndexMap::default(),
             responses: Vec::new(),
             next_deadline: None,
             is_loading: false,
@@ -202,7 +205,7 @@ impl<S: CoordinatorShard> Runtime<S> {
                 if context.loading.is_none() {
                     context.on_loaded(moment, log);
                 }
-                let former = self.partitions.insert(partition, context);
+                let (_, former) = self.partitions.insert_sorted(partition, context);
                 assert!(former.is_none(), "it resigned above");
             }
             Err(error) => {
@@ -213,7 +216,7 @@ impl<S: CoordinatorShard> Runtime<S> {
 
     /// Unloads `partition`, because this broker no longer leads it.
     pub fn on_resignation(&mut self, moment: S::Moment<'_>, partition: i32) {
-        if let Some(mut context) = self.partitions.remove(&partition) {
+        if let Some(mut context) = self.partitions.shift_remove(&partition) {
             context.unload(moment);
             self.responses.append(context.shard.responses());
         }

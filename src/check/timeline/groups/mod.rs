@@ -398,17 +398,18 @@ impl Timeline {
         }
 
         // Most records were processed by every group. Keep only the places at which one was not.
-        let mut due: Vec<_> = self
-            .records()
-            .filter(|record| record.value.is_some())
-            .filter_map(|record| Some(((record.partition, record.due_offset()?), record)))
-            .collect();
-        let open: FxHashSet<_> = due
-            .iter()
+        let with_value = self.records().filter(|record| record.value.is_some());
+        let all = with_value.filter_map(|it| Some(((it.partition, it.due_offset()?), it)));
+        let open: FxHashSet<_> = all
+            .clone()
             .filter(|(_, record)| !self.is_finished_by_all_groups(record))
-            .map(|(place, _)| *place)
+            .map(|(place, _)| place)
             .collect();
-        due.retain(|(place, _)| open.contains(place));
+        if open.is_empty() {
+            return Vec::new();
+        }
+
+        let mut due = Vec::from_iter(all.filter(|(place, _)| open.contains(place)));
         due.sort_by_key(|(place, _)| *place);
 
         let touched: FxHashSet<_> = self
