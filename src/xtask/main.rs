@@ -29,6 +29,8 @@ enum Command {
     Test(suites::TestArgs),
     Long(suites::LongArgs),
     Bench(bench::BenchArgs),
+    #[command(flatten)]
+    BenchHelper(bench::Helper),
     /// Write all expected outputs again: snapshots, golden scripts, documents and pages.
     Bless,
     /// Count the instructions and cache misses that one record costs, with valgrind.
@@ -57,6 +59,7 @@ fn main() -> ExitCode {
         Command::Test(args) => suites::test(&args),
         Command::Long(args) => suites::long(&args),
         Command::Bench(args) => bench::bench(&args).map(|()| true),
+        Command::BenchHelper(helper) => helper.run(),
         Command::Bless => suites::BLESS.run(),
         Command::Cost => suites::COST.run(),
         Command::Coverage => suites::COVERAGE.run(),

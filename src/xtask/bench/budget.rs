@@ -3,11 +3,13 @@
 //! Unlike time, both hardly depend on the machine. They include reading the file and writing the
 //! report. Valgrind counts the instructions, because virtual machines have no such counter.
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::{Ledger, Row, goals};
+use super::usage::{self, Usage};
+use super::{Ledger, Row};
 use crate::root;
 
 /// A metric may exceed its budget by this factor.
@@ -50,14 +52,18 @@ const BUDGETS: &[Budget] = &[
 ];
 
 /// Returns the names of the rows that exceed their budget by more than a fifth.
-pub fn measure(ledger: &mut Ledger) -> Result<Vec<&'static str>> {
+pub fn measure(
+    ledger: &mut Ledger,
+    program: impl Fn() -> Result<PathBuf>,
+) -> Result<Vec<&'static str>> {
     let mut exceeded = Vec::new();
     for budget in BUDGETS {
         ledger.try_measure(&budget.names, || {
-            let usage = goals::usage(&goals::release_program()?, budget.arguments)?;
+            let program = program()?;
+            let instructions = instructions(&program, budget.arguments)?;
             let metrics = [
-                (instructions(budget.arguments)? / 1e6, budget.million_instructions, "million"),
-                (usage.gigabytes * 1e3, budget.megabytes, "MB"),
+                (instructions / 1e6, budget.million_instructions, "million"),
+                (megabytes(&program, budget.arguments)?, budget.megabytes, "MB"),
             ];
 
             let mut rows = Vec::new();
@@ -74,22 +80,35 @@ pub fn measure(ledger: &mut Ledger) -> Result<Vec<&'static str>> {
     Ok(exceeded)
 }
 
-fn instructions(arguments: &str) -> Result<f64> {
+fn megabytes(program: &Path, arguments: &str) -> Result<f64> {
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("usage");
+    run(&mut usage::measured(program, &file)?, arguments, folder.path())?;
+    Ok(Usage::read(&file)?.megabytes)
+}
+
+fn instructions(program: &Path, arguments: &str) -> Result<f64> {
     let folder = tempfile::tempdir()?;
     let counts = folder.path().join("counts");
-    let output = Command::new("valgrind")
-        .args(["--tool=cachegrind", "--cache-sim=no"])
-        .arg(format!("--cachegrind-out-file={}", counts.display()))
-        .arg(goals::release_program()?)
-        .args(arguments.split(' '))
-        .args(["--jobs", "1", "--out"])
-        .arg(folder.path().join("reports"))
-        .current_dir(root())
-        .output()
-        .context("cannot start valgrind")?;
-    ensure!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    let mut valgrind = Command::new("valgrind");
+    valgrind.args(["--tool=cachegrind", "--cache-sim=no"]);
+    valgrind.arg(format!("--cachegrind-out-file={}", counts.display())).arg(program);
+    run(&mut valgrind, arguments, folder.path())?;
 
     let counts = std::fs::read_to_string(counts)?;
     let total = counts.lines().find_map(|line| line.strip_prefix("summary: "));
     Ok(total.context("valgrind has written no summary")?.trim().parse()?)
+}
+
+/// Completes a command that starts `faultline`, and runs it. Its reports go into `folder`.
+fn run(command: &mut Command, arguments: &str, folder: &Path) -> Result<()> {
+    let output = command
+        .args(arguments.split(' '))
+        .args(["--jobs", "1", "--out"])
+        .arg(folder.join("reports"))
+        .current_dir(root())
+        .output()
+        .with_context(|| format!("cannot start {}", command.get_program().display()))?;
+    ensure!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }

@@ -27,7 +27,7 @@ pub fn measure(ledger: &mut Ledger) {
 }
 
 fn rows() -> Vec<Row> {
-    let history = healthy_history();
+    let history = healthy_history(OPERATIONS);
     let operations = history.iter().filter(|event| event.kind != EventType::Invoke).count();
     let detail = format!(
         "{operations} operations on {KEYS} keys by {PRODUCERS} producers, {CONSUMERS} consumers"
@@ -67,7 +67,7 @@ fn rows() -> Vec<Row> {
 
 /// Builds a history without anomalies. Producers send one value after another, and consumers see
 /// each value at once, sometimes before its acknowledgement. Every consumer reads its own keys.
-fn healthy_history() -> Vec<HistoryEvent> {
+pub fn healthy_history(operations: u64) -> Vec<HistoryEvent> {
     let mut history = Vec::new();
     let mut add = |process: u64, kind, f, ops: Vec<MicroOp>| {
         let index = history.len() as u64;
@@ -79,7 +79,7 @@ fn healthy_history() -> Vec<HistoryEvent> {
     let mut read = [0i64; KEYS as usize];
     let keys: Vec<Name> = (0..KEYS).map(|key| format!("orders-{key}").into()).collect();
     let mut operation = 0;
-    while operation < OPERATIONS {
+    while operation < operations {
         let mut late = None;
         for _ in 0..ROUND - CONSUMERS {
             let key = (operation * 7 % KEYS) as usize;

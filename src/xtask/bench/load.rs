@@ -5,7 +5,7 @@ use faultline_run_report::files::{Keep, Kept};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::parse;
 
-use super::{Ledger, Row};
+use super::{Ledger, Row, usage};
 use crate::stopwatch;
 
 const TENTH: &str = "load, 200,000 records";
@@ -16,9 +16,7 @@ const MEMORY: &str = "load, memory";
 /// memory is that of the process, so these rows come first.
 pub fn measure(ledger: &mut Ledger) {
     ledger.measure(&[TENTH], || vec![timed(TENTH, 5_000)]);
-    ledger.measure(&[FULL, MEMORY], || {
-        [timed(FULL, 50_000)].into_iter().chain(memory(50_000)).collect()
-    });
+    ledger.measure(&[FULL, MEMORY], || vec![timed(FULL, 50_000), memory(50_000)]);
 }
 
 const SECONDS: u64 = 40;
@@ -48,15 +46,9 @@ fn timed(name: &'static str, rate: u64) -> Row {
     Row { name, value: all * 1e6 / records as f64, unit: "us / record", detail }
 }
 
-/// The row for the peak of memory. `None` if the system does not report the peak as Linux does.
-fn memory(rate: u64) -> Option<Row> {
-    let bytes = super::goals::peak_gigabytes(std::process::id())? * 1e9;
+fn memory(rate: u64) -> Row {
+    let bytes = usage::own_peak_bytes();
     let detail =
         format!("{:.2} GB at the peak, with three simulated copies of each record", bytes / 1e9);
-    Some(Row {
-        name: MEMORY,
-        value: bytes / (rate * SECONDS) as f64,
-        unit: "bytes / record",
-        detail,
-    })
+    Row { name: MEMORY, value: bytes / (rate * SECONDS) as f64, unit: "bytes / record", detail }
 }

@@ -2,43 +2,72 @@
 
 mod budget;
 mod checkers;
-mod goals;
+mod features;
 mod load;
 mod log;
 mod simulation;
+mod usage;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::hint::black_box;
-use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::path::{Path, PathBuf};
 
-use clap::Args;
-use faultline_assess::Assessment;
-use faultline_fuzz::Profile;
-use faultline_fuzz::campaign::{self, Campaign, Part};
-use faultline_inventory::{Inventory, Known, Node, NodeId, Partition, Topic};
+use anyhow::{Context as _, ensure};
+use clap::{Args, Subcommand};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_trace::outcome::End;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
+use self::features::{FeatureRow, Setup};
+use crate::{measured, root, suites};
+
+/// Measure how fast each feature, the simulation, the log and the checkers are on this machine.
 ///
-/// This takes a few minutes. The metrics are wall time on one core, so nothing else should run.
+/// The features take up to ten minutes of processor time for each program. The other rows take a
+/// few minutes. Most of those are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`,
-    /// `checkers`, `fuzz`, `assess`, `budget`.
+    /// Only rows whose names contain one of these: `feature`, `feature: run`, `library`, `serve`,
+    /// `load`, `records/s`, `Python`, `log:`, `checkers`, `budget`.
     #[arg(value_name = "NAME")]
     only: Vec<String>,
     /// What to print on stdout.
     #[arg(long, value_parser = ["human", "json"], default_value = "human")]
     format: String,
-    /// Measure the goals of speed instead, as ratios against this `faultline` of commit 673b35dd.
-    /// Their rows are named after the files in benches/, and `fuzz`. This needs Linux.
+    /// The `faultline` of the features and the budgets, with `faultline-tools` beside it [default:
+    /// build both in the release profile]
+    #[arg(long, value_name = "PROGRAM")]
+    program: Option<PathBuf>,
+    /// Measure only the features, and compare each with this second `faultline`.
     #[arg(long, value_name = "PROGRAM")]
     against: Option<PathBuf>,
+    /// The seed of the features' inputs [default: a fresh one]
+    #[arg(long, value_name = "N")]
+    seed: Option<u32>,
+    /// Measure only the features, and write their table into docs/internals.md.
+    #[arg(long)]
+    write: bool,
+}
+
+/// The commands that the benchmark starts as processes of their own.
+#[derive(Subcommand, Debug)]
+pub enum Helper {
+    #[command(hide = true)]
+    BenchUsage(usage::UsageArgs),
+    #[command(hide = true)]
+    BenchLibrary(features::library::LibraryArgs),
+}
+
+impl Helper {
+    pub fn run(&self) -> anyhow::Result<bool> {
+        match self {
+            Helper::BenchUsage(args) => usage::record(args),
+            Helper::BenchLibrary(args) => features::library::play(args).map(|()| true),
+        }
+    }
 }
 
 /// One measured metric.
@@ -100,9 +129,7 @@ impl Ledger {
         names: &[&'static str],
         work: impl FnOnce() -> Result<Vec<Row>, E>,
     ) -> Result<(), E> {
-        let is_wanted = |name: &str| {
-            self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()))
-        };
+        let is_wanted = |name: &str| is_wanted(&self.only, name);
         if names.iter().any(|name| is_wanted(name)) {
             eprintln!("measuring {}", names[0]);
             let before = bare_loop();
@@ -116,37 +143,90 @@ impl Ledger {
     }
 }
 
+fn is_wanted(only: &[String], name: &str) -> bool {
+    only.is_empty() || only.iter().any(|part| name.contains(part.as_str()))
+}
+
 pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
-    anyhow::ensure!(
-        crate::profile() == "release",
+    ensure!(
+        crate::profile() == "release" || args.program.is_some(),
         "speeds are measured in a release build: run `cargo xtask-release bench`"
     );
 
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
     let mut exceeded = Vec::new();
-    match &args.against {
-        Some(old) => goals::measure(&mut ledger, old)?,
-        None => {
-            measure_speeds(&mut ledger);
-            exceeded = budget::measure(&mut ledger)?;
+    if args.against.is_none() && !args.write {
+        measure_speeds(&mut ledger);
+        exceeded = budget::measure(&mut ledger, || program(args))?;
+    }
+    let rows = ledger.rows;
+
+    let seed = args.seed.unwrap_or_else(fresh_seed);
+    let commit = if args.write { Some(measured::commit()?) } else { None };
+    let features = measure_features(args, seed)?;
+    ensure!(
+        !rows.is_empty() || !features.is_empty(),
+        "no row has a name that contains {}",
+        args.only.join(" or ")
+    );
+
+    if args.format == "json" {
+        let all =
+            serde_json::json!({ "schema": 1, "rows": rows, "seed": seed, "features": features });
+        println!("{all:#}");
+    } else {
+        print_rows(&rows);
+        if !features.is_empty() {
+            print!("\nThe features, with --seed {seed}\n\n{}", features::table(&features));
         }
     }
 
-    let rows = ledger.rows;
-    anyhow::ensure!(!rows.is_empty(), "no row has a name that contains {}", args.only.join(" or "));
-    if args.format == "json" {
-        println!("{:#}", serde_json::json!({ "schema": 1, "rows": rows }));
-    } else {
-        print_rows(&rows);
+    let failed = features::failed(&features);
+    ensure!(failed.is_empty(), "with --seed {seed}, these have failed: {}", failed.join("; "));
+    if let Some(commit) = commit {
+        let text = features::document(&features, &commit, seed)?;
+        measured::write("docs/internals.md", "features", &text)?;
     }
 
-    anyhow::ensure!(
+    ensure!(
         exceeded.is_empty(),
         "these have risen by more than a fifth: {}. If that is intended, raise their budgets in {}",
         exceeded.join("; "),
         "src/xtask/bench/budget.rs"
     );
     Ok(())
+}
+
+/// The standard library seeds its hashers from the system.
+fn fresh_seed() -> u32 {
+    RandomState::new().hash_one(()) as u32
+}
+
+/// The program to measure. Unless the user has named one, this builds it as its users do.
+fn program(args: &BenchArgs) -> anyhow::Result<PathBuf> {
+    if let Some(program) = &args.program {
+        return absolute(program);
+    }
+
+    let is_built = suites::shell("cargo build --release --quiet")?;
+    ensure!(is_built, "the release build failed");
+    Ok(root().join("target/release/faultline"))
+}
+
+fn absolute(program: &Path) -> anyhow::Result<PathBuf> {
+    program.canonicalize().with_context(|| program.display().to_string())
+}
+
+fn measure_features(args: &BenchArgs, seed: u32) -> anyhow::Result<Vec<FeatureRow>> {
+    let wanted = features::wanted(|name| is_wanted(&args.only, name));
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let against = args.against.as_deref().map(absolute).transpose()?;
+    let setup = Setup { program: program(args)?, against, seed: seed.into() };
+    eprintln!("measuring the features with --seed {seed}");
+    Ok(wanted.into_iter().map(|feature| features::measure(feature, &setup)).collect())
 }
 
 fn print_rows(rows: &[Measurement]) {
@@ -167,8 +247,6 @@ fn measure_speeds(ledger: &mut Ledger) {
     ledger.measure(&[PYTHON], python_row);
     ledger.measure(&log::NAMES, || log::rows(log::BATCHES));
     checkers::measure(ledger);
-    measure_fuzz(ledger);
-    measure_assess(ledger);
 }
 
 const PYTHON: &str = "a Python service";
@@ -202,67 +280,4 @@ fn python_row() -> Vec<Row> {
     let detail =
         format!("{SEEDS} seeds of the fixed billing.toml, with its cluster; the goal is 30");
     vec![Row { name: PYTHON, value, unit: "simulated s / s", detail }]
-}
-
-/// A topic with six partitions on nine brokers. Its replicas and its minimum vary with `nth`.
-fn sample_topic(nth: i32) -> Topic {
-    let replicas = |index: i32| {
-        Vec::from_iter(
-            (0..1 + nth % 3).map(|at| (nth / 6 + index + at * (1 + nth % 7 / 3)) % 9 + 1),
-        )
-    };
-    let partition =
-        |replicas: Vec<i32>| Partition::on(replicas.into_iter().map(NodeId::from).collect());
-    let config = [("min.insync.replicas".to_owned(), (1 + nth % 2).to_string())].into();
-
-    Topic {
-        name: format!("topic-{nth}"),
-        config: Known::read(config),
-        partitions: Known::read((0..6).map(replicas).map(partition).collect()),
-        ..Default::default()
-    }
-}
-
-/// Measures an assessment of nine brokers in three zones. Its cost should follow the classes, and
-/// not the topics.
-fn measure_assess(ledger: &mut Ledger) {
-    let node =
-        |id: i32| Node { rack: Some(Known::read((id % 3).to_string())), ..Node::new(id.into()) };
-    for (name, topics) in [("assess, 400 topics", 400), ("assess, 4,000 topics", 4_000)] {
-        ledger.measure(&[name], || {
-            let [brokers, controllers] =
-                [1..=9, 10..=12].map(|ids| Known::read(ids.map(node).collect()));
-            let cluster = Inventory {
-                kafka: Known::read("4.4".to_owned()),
-                brokers,
-                controllers,
-                topics: Known::read((0..topics).map(sample_topic).collect()),
-                ..Inventory::default()
-            };
-
-            let clock = crate::stopwatch();
-            let assessment = Assessment::of(&cluster, 3, faultline_runner::table::IN_TURN)
-                .expect("it can be simulated");
-            let detail =
-                format!("9 brokers in 3 zones, {} classes, on one core", assessment.simulated);
-            vec![Row { name, value: clock.elapsed().as_secs_f64(), unit: "s", detail }]
-        });
-    }
-}
-
-/// Measures the cost of a seed of each fuzz profile, from generating the scenario to checking the
-/// run.
-fn measure_fuzz(ledger: &mut Ledger) {
-    const RUNS: u64 = 300;
-    for profile in Profile::ALL {
-        let name: &str = format!("fuzz, profile {}", profile.name()).leak();
-        ledger.measure(&[name], || {
-            let campaign = Campaign::plain(profile, RUNS);
-            let stop = AtomicBool::new(false);
-            let tally = campaign::run(&campaign, &Part::whole(1), &stop, |_| (), |_| ());
-            let detail =
-                format!("{RUNS} seeds on one core, from generating the scenario to the verdict");
-            vec![Row { name, value: tally.runs_per_second(), unit: "runs / s", detail }]
-        });
-    }
 }

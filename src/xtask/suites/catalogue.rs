@@ -580,7 +580,7 @@ const RELEASE: &[Suite] = &[
     },
     Suite {
         name: "benchmarks",
-        about: "measures the speeds of the simulation, the log, the checkers and the fuzzer",
+        about: "measures the speeds of each feature, the simulation, the log and the checkers",
         needs: &[],
         steps: &[
             INSTALL_CLIENTS,
