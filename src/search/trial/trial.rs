@@ -123,7 +123,7 @@ impl Trials {
         trial.confirmed_case()
     }
 
-    /// The scenario whose run decides whether a draft fails. That takes a run only if it has a copy.
+    /// The scenario whose run decides whether a draft fails. Only a copy takes a run to find it.
     pub fn deciding(&self, draft: &Scenario, changes: Changes) -> Option<Scenario> {
         if !self.is_on_copy() {
             return Some(draft.clone());

@@ -47,7 +47,9 @@ fn dependencies(folder: &str) -> Vec<String> {
         let path = workspace["workspace"]["dependencies"]
             .get(name)
             .and_then(|it| it.get("path")?.as_str());
-        folders.extend(path.map(str::to_owned));
+        // The manifest of the library is the one at the top.
+        let used = path.map(|path| if path == "." { "src/library" } else { path });
+        folders.extend(used.map(str::to_owned));
     }
     folders
 }

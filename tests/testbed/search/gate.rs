@@ -159,3 +159,30 @@ fn a_known_defect_is_named_and_its_name_accepts_only_its_own_harm() {
         assert!(failure(&with_dead_disks, name, "lost = 0").is_some(), "{name}");
     }
 }
+
+/// One record of the copy has the bytes of a hundred, and so needs far longer on this network.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_wait_of_a_seed_on_a_copy_counts_only_if_it_recurs_at_full_size() {
+    let confirmed = |limit: &str| {
+        let text = format!(
+            "# Orders are acknowledged quickly.
+            duration = '7s'
+            cluster = {{ bandwidth = '2MB/s' }}
+            topic = [{{ name = 'orders', replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 'orders', acks = 'all', rate = 300,
+                value-bytes = 1000 }}]
+            tolerate = {{ kinds = ['stop'], machines = 1 }}
+            expect.'*' = {{ latency = '< {limit}' }}"
+        );
+        let (campaign, mut tally) = fuzz(&text, 2);
+        assert_eq!((tally.found.len(), tally.unconfirmed.len()), (0, 1), "{limit}");
+
+        campaign.confirm(&mut tally, &Default::default());
+        assert_eq!(tally.unconfirmed, []);
+        (tally.found.len(), tally.only_on_copy.len())
+    };
+
+    assert_eq!(confirmed("1ms"), (1, 0));
+    assert_eq!(confirmed("120ms"), (0, 1));
+}

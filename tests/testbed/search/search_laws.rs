@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
+use faultline_experiment::repair_table;
 use faultline_fuzz::Profile;
 use faultline_fuzz::campaign::Campaign;
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::UserScenario;
 use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row, Table};
-use faultline_run_report::{Language, Metric, Verdict};
+use faultline_run_report::{Language, Metric, Owner, Step, Verdict};
 use faultline_scenario::{Fault, Scenario};
 use faultline_testkit::sample;
 use faultline_trial::Workers;
@@ -191,6 +192,33 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
         }
         match table.gap() {
             Some(gap) => LawResult::Broken(service, gap.to_owned()),
+            None => LawResult::Holds,
+        }
+    });
+}
+
+/// Nothing that other producers or the groups do can lose or repeat a record of `orders`.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_limit_on_one_topic_gets_no_setting_for_another() {
+    check_on(sample(4, 1..=SERVICES), &[Settings::Any], |mut service| {
+        service.faults.clear();
+        service.tolerate = "racks = 1\nkinds = ['power-loss', 'lost-response']".to_owned();
+        service.expect = "'topic=orders' = { lost = 0, duplicated = 0 }".to_owned();
+
+        let (scenario, text) = (service.scenario(), service.text());
+        let table = table_until(&scenario, |_| false);
+        let repaired =
+            repair_table((&scenario, &text), 0, (&table, &[]), &Workers::new(1), &|_| ());
+        let Some(repaired) = repaired else { return LawResult::NotApplicable };
+
+        let is_needless = |step: &&Step| match &step.owner {
+            Owner::Topic { name: topic } | Owner::Producers { topic, .. } => topic != "orders",
+            Owner::Group { .. } | Owner::ProducerOfGroup { .. } => true,
+            _ => false,
+        };
+        match repaired.list.steps.iter().find(is_needless) {
+            Some(step) => LawResult::Broken(service, format!("its list has {step:?}")),
             None => LawResult::Holds,
         }
     });

@@ -5,8 +5,8 @@
 //! signature under the current seed or one of the next, so the result does not depend on one lucky
 //! draw. Passes repeat until none helps or the budget is spent.
 //!
-//! Then each fault is removed in turn. If a run still fails in any way, shrinking continues without
-//! that fault. If all these runs pass, the result is certified.
+//! Then each fault is removed in turn. If a run still fails, shrinking continues without that
+//! fault, unless its failure `hides` the first one. If all runs pass, the result is certified.
 //!
 //! A user's claim can be refuted in many ways, so there a candidate must also keep the `Mechanism`
 //! of the harm.
@@ -619,6 +619,24 @@ mod tests {
         let shrunk = shrink(&scenario, failure("liveness"), &oracle, Budget::default());
         assert_eq!(shrunk.failure, failure("unreadable"));
         assert_eq!((shrunk.faults_after, shrunk.needed.as_slice()), (1, &[true][..]));
+    }
+
+    #[test]
+    fn a_run_that_does_not_finish_never_replaces_a_broken_rule() {
+        let fault = "[[fault]]\nat = '200ms'\ndo = 'crash'\ntarget = 'broker(1)'\nfor = '1s'\n";
+        let scenario = faultline_scenario::parse("quick", "", &(QUICK.to_owned() + fault));
+        let failure = |rule: &str| Failure {
+            signature: Signature { rule: rule.to_owned().into(), site: String::new() },
+            broken: Default::default(),
+        };
+        let oracle = |scenario: &Scenario, _: &RunOutcome| {
+            let has_fault = !scenario.variants[0].faults.is_empty();
+            Some(failure(if has_fault { "log-matching" } else { "unfinished" }))
+        };
+
+        let shrunk =
+            shrink(&scenario.unwrap(), failure("log-matching"), &oracle, Budget::default());
+        assert_eq!((shrunk.failure, shrunk.faults_after), (failure("log-matching"), 1));
     }
 
     #[test]
