@@ -109,7 +109,7 @@ impl Durability<'_> {
     }
 
     pub(crate) fn played(&self, cell: &Cell) -> Option<&Played> {
-        self.on_kafka.of(cell, &self.scenario(cell))
+        self.on_kafka.of(cell, || self.scenario(cell))
     }
 
     pub fn confirmation(&self, cell: &Cell) -> Confirmation {

@@ -49,8 +49,9 @@ impl OnKafka {
         }
     }
 
-    pub(crate) fn of(&self, cell: &Cell, scenario: &str) -> Option<&Played> {
-        self.0.get(&cell.name()).filter(|played| played.scenario == scenario)
+    /// The `scenario` of the cell is dear to write, and most cells have not been played.
+    pub(crate) fn of(&self, cell: &Cell, scenario: impl Fn() -> String) -> Option<&Played> {
+        self.0.get(&cell.name()).filter(|played| played.scenario == scenario())
     }
 }
 
@@ -121,6 +122,7 @@ mod tests {
     #[test]
     fn the_runs_of_another_scenario_confirm_nothing() {
         let on_kafka = OnKafka([(cell(1).name(), played(&[1]))].into());
-        assert!(on_kafka.of(&cell(1), "a").is_some() && on_kafka.of(&cell(1), "b").is_none());
+        let is_played = |scenario: &str| on_kafka.of(&cell(1), || scenario.to_owned()).is_some();
+        assert!(is_played("a") && !is_played("b"));
     }
 }

@@ -101,12 +101,17 @@ impl Trials {
     pub fn with_faults_of(&self, whole: &Scenario, played: &Scenario) -> Scenario {
         let mut changed = Scenario { seed: played.seed, ..whole.clone() };
         changed.variants[0].faults.clone_from(&played.variants[0].faults);
+        self.scale_up_faults(&mut changed);
+        changed
+    }
+
+    /// Turns faults that count the records of a played scenario into those for the full size.
+    pub fn scale_up_faults(&self, whole: &mut Scenario) {
         if let Some(copy) = &self.copy {
-            for fault in &mut changed.variants[0].faults {
+            for fault in &mut whole.variants[0].faults {
                 copy.restore_fault(fault);
             }
         }
-        changed
     }
 
     /// Plays a scenario whose faults a search has chosen. `None` if it is invalid.

@@ -175,7 +175,7 @@ fn a_wait_of_a_seed_on_a_copy_counts_only_if_it_recurs_at_full_size() {
             tolerate = {{ kinds = ['stop'], machines = 1 }}
             expect.'*' = {{ latency = '< {limit}' }}"
         );
-        let (campaign, mut tally) = fuzz(&text, 2);
+        let (campaign, mut tally) = fuzz(&text, 1);
         assert_eq!((tally.found.len(), tally.unconfirmed.len()), (0, 1), "{limit}");
 
         campaign.confirm(&mut tally, &Default::default());

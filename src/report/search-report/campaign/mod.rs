@@ -67,6 +67,9 @@ pub struct Report {
     /// The failures of a small copy that did not recur at full size.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     only_on_copy: Vec<String>,
+    /// The campaign was stopped before it could repeat the failures of a small copy.
+    #[serde(skip)]
+    has_unconfirmed: bool,
     /// It says how to exclude the kinds of fault that alone break a limit on waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     exclusion: Option<Exclusion>,
@@ -468,6 +471,7 @@ impl Report {
             ways: tally.found.iter().map(way).collect(),
             incidents: own.as_ref().map(|_| incidents),
             only_on_copy,
+            has_unconfirmed: !tally.unconfirmed.is_empty(),
             exclusion: tolerance.and_then(|it| incidents::exclusion(tables, &failures, it)),
             tables: tables.iter().map(page).collect(),
             tested,
@@ -619,7 +623,7 @@ impl Report {
         let ways = self.ways.len();
         let of_seeds = match (*failing_runs, ways) {
             _ if *seeds_run == 0 => None,
-            (0, _) if !self.only_on_copy.is_empty() => {
+            (0, _) if self.has_unconfirmed || !self.only_on_copy.is_empty() => {
                 Some(format!("No failure in {runs} was confirmed at full size."))
             }
             (0, _) => Some(format!("None of {runs} failed.")),

@@ -35,6 +35,8 @@ pub(super) struct Attempt {
     pub failure: Option<Failure>,
     /// The failure is that of an [unconfirmed](Status::Unconfirmed) trial.
     pub is_unconfirmed: bool,
+    /// Its [excess](Trial::unconfirmed_excess) then.
+    pub excess: Option<i64>,
     pub known: BTreeSet<&'static str>,
     pub guarantees: BTreeMap<Guarantee, Guaranteed>,
     pub explained: Explained,
@@ -120,6 +122,7 @@ impl Campaign {
         let report = trial.report();
         let mut attempt = Attempt::of(trial.failure().cloned(), &report.checks.check_results);
         attempt.is_unconfirmed = trial.status() == Status::Unconfirmed;
+        attempt.excess = trial.unconfirmed_excess().filter(|_| attempt.is_unconfirmed);
         attempt.known.extend(trial.known_defects());
 
         self.cross_check(&mut attempt, seed, trial.scenario(), outcome, report);

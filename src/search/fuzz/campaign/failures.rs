@@ -1,5 +1,6 @@
 //! Turns the failing seeds of a campaign into scenarios that fail by themselves.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_checker::{RunOutcome, Signature};
@@ -7,25 +8,28 @@ use faultline_runner::interrupt;
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::Scenario;
 use faultline_trial::{Case, Status, Trials, confirm};
+use itertools::Itertools as _;
 
 use super::attempt::attempt;
 use super::{Campaign, Found, PATIENCE, Tally};
 use crate::shrink::{self, Shrunk};
 
-/// The seeds of one unconfirmed failure that get a chance to confirm it.
+/// The worst seeds of one unconfirmed failure get a chance to confirm it.
 pub const CONFIRMATIONS_MAX: usize = 3;
 
 impl Campaign {
     /// Moves each [unconfirmed](Tally::unconfirmed) failure to those that are found, or to those
-    /// that do not recur. One whose signature is `known` to be certain needs no run.
+    /// that do not recur. One whose signature is found or `known` to be certain needs no run.
     pub fn confirm(&self, tally: &mut Tally, known: &BTreeSet<Signature>) {
-        for doubtful in std::mem::take(&mut tally.unconfirmed) {
+        for mut doubtful in std::mem::take(&mut tally.unconfirmed) {
             let signature = &doubtful.failure.signature;
-            let is_found = tally.found.iter().any(|found| found.failure.signature == *signature);
             if known.contains(signature) {
                 tally.note(doubtful);
-            } else if !is_found {
-                match self.confirmed(&doubtful) {
+            } else if let Some(found) = tally.found_with(signature) {
+                // The lowest seed stands for all, so it has to be a certain one.
+                found.seeds.extend(doubtful.seeds.split_off(&found.seed()));
+            } else {
+                match self.confirmed(&doubtful, &tally.excesses) {
                     Some(found) => tally.note(found),
                     None => tally.only_on_copy.push(doubtful),
                 }
@@ -35,9 +39,10 @@ impl Campaign {
     }
 
     /// The seed that has confirmed a failure, and the later ones.
-    fn confirmed(&self, doubtful: &Found) -> Option<Found> {
+    fn confirmed(&self, doubtful: &Found, excesses: &BTreeMap<u64, i64>) -> Option<Found> {
+        let worst = doubtful.seeds.iter().sorted_by_key(|seed| Reverse(excesses.get(seed)));
         let mut trials = BTreeMap::new();
-        for &seed in doubtful.seeds.iter().take(CONFIRMATIONS_MAX) {
+        for &seed in worst.take(CONFIRMATIONS_MAX) {
             let schedule = self.scenario(seed);
             let (trial, _) = self.trials(&schedule).play(&schedule, self.changes(seed))?;
             trials.insert(seed, trial);

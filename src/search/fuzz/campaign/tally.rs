@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_checker::{Failure, Guarantee, Guaranteed};
+use faultline_checker::{Failure, Guarantee, Guaranteed, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::Attempt;
@@ -46,6 +46,9 @@ pub struct Tally {
     /// The failures that only a small copy has shown so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed: Vec<Found>,
+    /// By how many thousandths each of their seeds has missed a limit.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub excesses: BTreeMap<u64, i64>,
     /// The failures of a small copy that did not [recur](super::Campaign::confirm) at full size.
     #[serde(skip)]
     pub only_on_copy: Vec<Found>,
@@ -113,6 +116,7 @@ impl Tally {
         for found in other.found {
             self.note(found);
         }
+        self.excesses.extend(other.excesses);
         for found in other.unconfirmed {
             add_to(&mut self.unconfirmed, found);
         }
@@ -128,6 +132,7 @@ impl Tally {
         let known = known.iter().map(|name| (name.to_string(), Known { runs: 1, seed })).collect();
         let mut run = Tally {
             runs: 1,
+            excesses: attempt.excess.map(|excess| (seed, excess)).into_iter().collect(),
             known,
             guarantees: guarantees.clone(),
             explained: *explained,
@@ -142,6 +147,10 @@ impl Tally {
             list.push(Found { failure, seeds: BTreeSet::from([seed]) });
         }
         self.add(run);
+    }
+
+    pub(super) fn found_with(&mut self, signature: &Signature) -> Option<&mut Found> {
+        self.found.iter_mut().find(|found| found.failure.signature == *signature)
     }
 
     pub(super) fn note(&mut self, new: Found) {

@@ -201,10 +201,10 @@ impl Focus {
     }
 
     /// The instant at which all replicas have the record, and its response has yet to leave.
-    pub fn commit(&self) -> Option<When> {
+    pub fn commit(&self) -> Option<Condition> {
         let (of, value) = (self.partition.clone(), self.offset? as u64);
         let what = Counter::Committed;
-        Some(When::Condition(Condition::Count { what, of, compare: Comparison::Gt, value }))
+        Some(Condition::Count { what, of, compare: Comparison::Gt, value })
     }
 
     /// The leader, and then each follower.

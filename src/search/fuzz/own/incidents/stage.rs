@@ -161,10 +161,10 @@ impl Stage {
 
     /// The scenario with the faults of a schedule, which may be invalid.
     pub fn scenario_of(&self, schedule: &Schedule, clause: &str) -> (Scenario, Changes) {
-        let (scenario, mut changes) = self.setup.under(&schedule.faults, schedule.ends_at);
+        let (mut scenario, mut changes) = self.setup.under(&schedule.faults, schedule.ends_at);
 
         // A schedule counts the records of the run that has aimed it.
-        let mut scenario = self.trials.with_faults_of(&scenario, &scenario);
+        self.trials.scale_up_faults(&mut scenario);
         let mut title = format!("The expectations hold when {clause}.");
         let variant = &mut scenario.variants[0];
 

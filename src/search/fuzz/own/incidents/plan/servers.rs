@@ -70,8 +70,9 @@ impl<'a> Planner<'a> {
         if self.is_unprotected(focus)
             && let Some(commit) = focus.commit()
         {
-            let first = &mut schedule.faults[0];
-            (first.when, first.not_before, schedule.aim) = (commit, None, None);
+            schedule.faults[0].when = When::Condition(commit.clone());
+            schedule.faults[0].not_before = None;
+            schedule.aim = Some(Aim::Danger(commit));
         }
         schedule
     }
