@@ -401,6 +401,18 @@ fn a_wait_on_a_copy_fails_only_if_it_does_at_full_size() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_merge_confirms_the_waits_that_a_shard_has_seen_on_a_copy() {
+    let here = directory_with(LARGE);
+    let shard = shell("faultline fuzz mine.toml --seeds 1 --shard 1/1 --out shards 2>&1", &here);
+    assert!(on_one_line(&shard).contains("unconfirmed ones: 1"), "{shard:?}");
+
+    let merged = shell("faultline merge shards", &here);
+    assert_eq!(merged.status.code(), Some(0), "{merged:?}");
+    assert!(on_one_line(&merged).contains("with 1 seed, of which 1 ran again"), "{merged:?}");
+}
+
+#[test]
 fn the_failed_sends_of_a_producer_that_the_search_cuts_off_do_not_count_but_its_own_fault_does() {
     let scenario = safe()
         .replace("records = 10, ", "")

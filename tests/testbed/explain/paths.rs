@@ -191,3 +191,32 @@ fn why_names_the_timeout_that_decided_a_long_wait() {
     assert_share(&waits, "Why names a timeout that decided", 90, Wait::names_one_that_decided);
     assert_share(&waits, "halving it saves a quarter", 95, Wait::named_one_saves_time);
 }
+
+/// The limit is on the last group alone, so the record that waits is an output of the stage.
+#[test]
+fn the_output_of_a_dead_member_waits_for_its_stage_and_not_for_its_return() {
+    let small = "# Customers hear soon.
+        duration = '110s'
+        topic = [{ name = 'scans', partitions = 2, replication-factor = 3 },
+            { name = 'tracking', replication-factor = 3 }]
+        workload = [
+            { kind = 'produce', topic = 'scans', rate = 200, records = 1000, keys = 8, acks = 1 },
+            { kind = 'consume', topic = 'scans', group = 'router', clients = 2,
+                output = 'tracking', commit = 'transaction', processing = '3ms' },
+            { kind = 'consume', topic = 'tracking', group = 'notifier',
+                config = { 'isolation.level' = 'read_committed' } }]
+        fault = [{ at = '2s', when = 'client(consumer-1).has-open-transaction', do = 'crash',
+            target = 'client(consumer-1)', for = '100s' }]
+        expect.'group=notifier' = { processing-delay = '< 5s' }";
+    let in_zone = include_str!("../../fixtures/cases/stage-member-dies.toml");
+
+    for (text, key) in [(small, "transaction.timeout.ms"), (in_zone, "session.timeout.ms")] {
+        let scenario = parse("stage", "", text).unwrap();
+        let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+        let answer = answer(&CheckedRun::of(&scenario, 0, &outcome), Language::English);
+
+        let answer = serde_json::to_value(answer).unwrap();
+        assert!(answer["why"].to_string().contains(key), "{answer}");
+        assert!(!answer.to_string().contains("producer had crashed"), "{answer}");
+    }
+}

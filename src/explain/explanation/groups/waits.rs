@@ -55,6 +55,20 @@ impl IndexedRun<'_> {
         wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)))
     }
 
+    /// The group and the input partition of a stage's record, if the member that sent it has ended
+    /// since. Whoever owns that partition next writes the record again.
+    fn orphaned_input(&self, wait: RecordWait, now: Time) -> Option<(Name, Name)> {
+        let member = self.machine(wait.sent);
+        let stage = self.group_of(member)?;
+        self.first_event(member, wait.sent..self.after(now).max(wait.sent), is_end)?;
+
+        let workload = self.workload(member)?;
+        let all = self.outcome.timeline.leaderships().iter().map(|state| state.partition.name);
+        let mut inputs = all.filter(|partition| workload.has_topic(topic_of(partition)));
+        let input = inputs.find(|it| self.outcome.timeline.record(*it, wait.value).is_some())?;
+        Some((stage, input))
+    }
+
     /// The group's last failure before an event, if its record is neither done nor going to be
     /// skipped.
     fn unfinished_failure(&self, group: Name, partition: Name, before: usize) -> Option<Failure> {
@@ -105,13 +119,20 @@ impl IndexedRun<'_> {
 
 impl ExplanationBuilder<'_, '_> {
     /// Decides one moment of the wait of a record. Until its acknowledgement, it waits for its
-    /// producer.
+    /// producer, or for the stage that has to write it again.
     pub fn decide_record_wait(&mut self, group: Name, wait: RecordWait, now: Time) -> Option<Mode> {
         let run = self.run;
         let written = run.end_of_send(wait);
         if now < run.trace[written].at {
             let period = run.period(wait.from, written);
-            return self.decide_producer_wait(run.machine(wait.sent), period, now);
+            let Some((stage, input)) = run.orphaned_input(wait, now) else {
+                return self.decide_producer_wait(run.machine(wait.sent), period, now);
+            };
+
+            let output = std::mem::replace(&mut self.partition, input);
+            let mode = self.decide_group_wait(stage, period, now);
+            self.partition = output;
+            return mode;
         }
 
         let period = run.period(written, wait.until.max(written));

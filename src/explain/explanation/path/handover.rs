@@ -217,10 +217,11 @@ impl Walk<'_, '_> {
         };
         let Release::Timer(timer) = piece.release else { return self.party };
 
-        // A new coordinator gives each member a whole session.
+        // A new coordinator gives each member a whole session. It may be one of an earlier stage.
         let event = run.timer(timer);
         if matches!(event.limit, Limit::MemberSession | Limit::ConsumerSession) {
-            return in_group(event.about).map_or(Party::Waiter, Party::Coordinator);
+            let member = event.about.filter(|it| group.is_some() && run.group_of(*it).is_some());
+            return member.map_or(Party::Waiter, Party::Coordinator);
         }
         match (self.party, in_group(Some(run.machine(timer)))) {
             (Party::Waiter, Some(member)) => Party::Member(member),

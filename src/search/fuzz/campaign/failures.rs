@@ -39,7 +39,8 @@ impl Campaign {
     }
 
     /// The seed that has confirmed a failure, and the later ones.
-    fn confirmed(&self, doubtful: &Found, excesses: &BTreeMap<u64, i64>) -> Option<Found> {
+    fn confirmed(&self, doubtful: &Found, excesses: &BTreeSet<(u64, i64)>) -> Option<Found> {
+        let excesses = BTreeMap::from_iter(excesses.iter().copied());
         let worst = doubtful.seeds.iter().sorted_by_key(|seed| Reverse(excesses.get(seed)));
         let mut trials = BTreeMap::new();
         for &seed in worst.take(CONFIRMATIONS_MAX) {

@@ -46,9 +46,9 @@ pub struct Tally {
     /// The failures that only a small copy has shown so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed: Vec<Found>,
-    /// By how many thousandths each of their seeds has missed a limit.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub excesses: BTreeMap<u64, i64>,
+    /// Each of their seeds, with the thousandths by which it has missed a limit.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excesses: BTreeSet<(u64, i64)>,
     /// The failures of a small copy that did not [recur](super::Campaign::confirm) at full size.
     #[serde(skip)]
     pub only_on_copy: Vec<Found>,
