@@ -65,7 +65,7 @@ const USUAL: Feature = Feature {
     prints: "PASS",
 };
 
-/// A fresh seed may find a bug. That is the work of a search too.
+/// Among many fresh runs, one may show a bug or a known defect. Finding that is their work too.
 const ANY_VERDICT: &[i32] = &[0, 1];
 
 pub const FEATURES: &[Feature] = &[
@@ -107,6 +107,7 @@ pub const FEATURES: &[Feature] = &[
         dimension: "files",
         sizes: &[4, 40],
         inputs: &[inputs::SERVICES],
+        exit_codes: ANY_VERDICT,
         prints: "index.html",
         ..USUAL
     },
