@@ -136,7 +136,7 @@ fn a_campaign_shrinks_only_the_faults_of_a_users_scenario() {
     let drawn = campaign.scenario(1);
     let failure = unexpected(&drawn, &run_one(&drawn, 0, 1, RunOptions::default()))
         .expect("the claim is refuted");
-    let shrunk = campaign.shrink(&Found { failure, seeds: BTreeSet::from([1]) }, &|_| ()).scenario;
+    let shrunk = campaign.shrink(&Found::of(failure, 1), &|_| ()).scenario;
     let [before, after] = [&drawn, &shrunk]
         .map(|of| &of.variants[0])
         .map(|of| (&of.cluster, &of.topics, &of.workloads));

@@ -194,6 +194,7 @@ fn why_names_the_timeout_that_decided_a_long_wait() {
 
 /// The limit is on the last group alone, so the record that waits is an output of the stage.
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_output_of_a_dead_member_waits_for_its_stage_and_not_for_its_return() {
     let small = "# Customers hear soon.
         duration = '110s'
@@ -209,9 +210,11 @@ fn the_output_of_a_dead_member_waits_for_its_stage_and_not_for_its_return() {
             target = 'client(consumer-1)', for = '100s' }]
         expect.'group=notifier' = { processing-delay = '< 5s' }";
     let in_zone = include_str!("../../fixtures/cases/stage-member-dies.toml");
+    let in_zone = ["power-loss", "isolate", "pause"]
+        .map(|action| (in_zone.replace("power-loss", action), "session.timeout.ms"));
 
-    for (text, key) in [(small, "transaction.timeout.ms"), (in_zone, "session.timeout.ms")] {
-        let scenario = parse("stage", "", text).unwrap();
+    for (text, key) in in_zone.into_iter().chain([(small.to_owned(), "transaction.timeout.ms")]) {
+        let scenario = parse("stage", "", &text).unwrap();
         let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
         let answer = answer(&CheckedRun::of(&scenario, 0, &outcome), Language::English);
 

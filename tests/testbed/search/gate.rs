@@ -160,29 +160,51 @@ fn a_known_defect_is_named_and_its_name_accepts_only_its_own_harm() {
     }
 }
 
-/// One record of the copy has the bytes of a hundred, and so needs far longer on this network.
+/// One record of its copy has the bytes of a hundred, and so needs far longer on this network.
+fn large(latency: &str) -> Campaign {
+    let text = format!(
+        "# Orders are acknowledged quickly.
+        duration = '7s'
+        cluster = {{ bandwidth = '2MB/s' }}
+        topic = [{{ name = 'orders', replication-factor = 3 }}]
+        workload = [{{ kind = 'produce', topic = 'orders', acks = 'all', rate = 300,
+            value-bytes = 1000 }}]
+        tolerate = {{ kinds = ['stop'], machines = 1 }}
+        expect.'*' = {{ latency = '< {latency}' }}"
+    );
+    Campaign { own: Some(UserScenario::new("own.toml", &text)), ..Campaign::plain(Profile::All, 1) }
+}
+
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_wait_of_a_seed_on_a_copy_counts_only_if_it_recurs_at_full_size() {
-    let confirmed = |limit: &str| {
-        let text = format!(
-            "# Orders are acknowledged quickly.
-            duration = '7s'
-            cluster = {{ bandwidth = '2MB/s' }}
-            topic = [{{ name = 'orders', replication-factor = 3 }}]
-            workload = [{{ kind = 'produce', topic = 'orders', acks = 'all', rate = 300,
-                value-bytes = 1000 }}]
-            tolerate = {{ kinds = ['stop'], machines = 1 }}
-            expect.'*' = {{ latency = '< {limit}' }}"
-        );
-        let (campaign, mut tally) = fuzz(&text, 1);
+    for (limit, expected) in [("1ms", (1, 0)), ("120ms", (0, 1))] {
+        let campaign = large(limit);
+        let mut tally = campaign.try_seed(1);
         assert_eq!((tally.found.len(), tally.unconfirmed.len()), (0, 1), "{limit}");
 
         campaign.confirm(&mut tally, &Default::default());
         assert_eq!(tally.unconfirmed, []);
-        (tally.found.len(), tally.only_on_copy.len())
-    };
+        assert_eq!((tally.found.len(), tally.only_on_copy.len()), expected, "{limit}");
+    }
+}
 
-    assert_eq!(confirmed("1ms"), (1, 0));
-    assert_eq!(confirmed("120ms"), (0, 1));
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn one_of_the_worst_seeds_confirms_a_wait_and_all_of_them_count() {
+    let campaign = large("1ms");
+    let runs = (1..=40).map(|seed| campaign.try_seed(seed));
+    let mut tally = Tally::default();
+    for run in runs.filter(|run| !run.unconfirmed.is_empty()).take(6) {
+        tally.add(run);
+    }
+
+    // The latest seeds are made the worst.
+    let seeds = Vec::from_iter(tally.unconfirmed[0].seeds.clone());
+    assert_eq!(tally.excesses.len(), 6);
+    tally.excesses = seeds.iter().copied().zip(1..).collect();
+
+    campaign.confirm(&mut tally, &Default::default());
+    assert!(seeds[3..].contains(&tally.found[0].seed()), "{:?}", tally.found);
+    assert_eq!(tally.failing_runs(), 6);
 }

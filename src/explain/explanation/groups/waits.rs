@@ -55,18 +55,13 @@ impl IndexedRun<'_> {
         wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)))
     }
 
-    /// The group and the input partition of a stage's record, if the member that sent it has ended
-    /// since. Whoever owns that partition next writes the record again.
-    fn orphaned_input(&self, wait: RecordWait, now: Time) -> Option<(Name, Name)> {
-        let member = self.machine(wait.sent);
-        let stage = self.group_of(member)?;
-        self.first_event(member, wait.sent..self.after(now).max(wait.sent), is_end)?;
-
+    /// The group of a member, and the partition from which it has read the record with a value.
+    fn input_of(&self, member: Name, value: u64) -> Option<(Name, Name)> {
         let workload = self.workload(member)?;
         let all = self.outcome.timeline.leaderships().iter().map(|state| state.partition.name);
         let mut inputs = all.filter(|partition| workload.has_topic(topic_of(partition)));
-        let input = inputs.find(|it| self.outcome.timeline.record(*it, wait.value).is_some())?;
-        Some((stage, input))
+        let input = inputs.find(|it| self.outcome.timeline.record(*it, value).is_some())?;
+        Some((self.group_of(member)?, input))
     }
 
     /// The group's last failure before an event, if its record is neither done nor going to be
@@ -119,20 +114,12 @@ impl IndexedRun<'_> {
 
 impl ExplanationBuilder<'_, '_> {
     /// Decides one moment of the wait of a record. Until its acknowledgement, it waits for its
-    /// producer, or for the stage that has to write it again.
+    /// producer.
     pub fn decide_record_wait(&mut self, group: Name, wait: RecordWait, now: Time) -> Option<Mode> {
         let run = self.run;
         let written = run.end_of_send(wait);
         if now < run.trace[written].at {
-            let period = run.period(wait.from, written);
-            let Some((stage, input)) = run.orphaned_input(wait, now) else {
-                return self.decide_producer_wait(run.machine(wait.sent), period, now);
-            };
-
-            let output = std::mem::replace(&mut self.partition, input);
-            let mode = self.decide_group_wait(stage, period, now);
-            self.partition = output;
-            return mode;
+            return self.decide_unwritten(wait, run.period(wait.from, written), now);
         }
 
         let period = run.period(written, wait.until.max(written));
@@ -140,6 +127,31 @@ impl ExplanationBuilder<'_, '_> {
         holder
             .and_then(|member| self.decide_member(member, period, now))
             .or_else(|| self.decide_group_wait(group, period, now))
+    }
+
+    /// If a member of a stage ends or loses its place before its output is written, the next owner
+    /// of the input writes it again. So that record waits for the stage, and not for the member.
+    fn decide_unwritten(&mut self, wait: RecordWait, period: Period, now: Time) -> Option<Mode> {
+        let run = self.run;
+        let sender = run.machine(wait.sent);
+        let present = run.after(now).max(wait.sent);
+        let has_ended = run.first_event(sender, wait.sent..present, is_end).is_some();
+        let eviction = run.first_eviction(sender, wait.sent..run.end_of_send(wait));
+        let is_given_up = has_ended || eviction.is_some();
+        let orphan = if is_given_up { run.input_of(sender, wait.value) } else { None };
+        let Some((stage, input)) = orphan else {
+            return self.decide_producer_wait(sender, period, now);
+        };
+
+        let output = std::mem::replace(&mut self.partition, input);
+        let mode = match eviction {
+            Some(event) if present <= event && !has_ended => {
+                self.decide_removal(sender, event, now)
+            }
+            Some(_) | None => self.decide_group_wait(stage, period, now),
+        };
+        self.partition = output;
+        mode
     }
 
     /// Decides why a group did not process the next record of the explanation's partition, at one

@@ -398,7 +398,7 @@ impl ExplanationBuilder<'_, '_> {
     }
 
     /// Decides why a group has waited for a member that it has lost with this `event`.
-    pub(super) fn decide_removal(&mut self, member: Name, event: usize, now: Time) -> Option<Mode> {
+    pub fn decide_removal(&mut self, member: Name, event: usize, now: Time) -> Option<Mode> {
         let run = self.run;
         let Some(timer) = run.timer_behind(event, &member) else {
             let mut timers = run.timers(run.during(run.period(event, event)));

@@ -852,6 +852,7 @@ mod tests {
     /// A merged campaign of 3,000 runs. `failing` gives the number of runs for each failure.
     fn merged(failing: &[u64]) -> Report {
         let found = |(at, runs): (usize, &u64)| Found {
+            confirmed: None,
             failure: Failure {
                 signature: Signature { rule: format!("rule-{at}").into(), site: String::new() },
                 broken: BTreeMap::from([(format!("rule-{at}"), "<record 7>".to_owned())]),

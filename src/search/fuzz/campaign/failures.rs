@@ -21,13 +21,13 @@ impl Campaign {
     /// Moves each [unconfirmed](Tally::unconfirmed) failure to those that are found, or to those
     /// that do not recur. One whose signature is found or `known` to be certain needs no run.
     pub fn confirm(&self, tally: &mut Tally, known: &BTreeSet<Signature>) {
-        for mut doubtful in std::mem::take(&mut tally.unconfirmed) {
+        for doubtful in std::mem::take(&mut tally.unconfirmed) {
             let signature = &doubtful.failure.signature;
             if known.contains(signature) {
                 tally.note(doubtful);
             } else if let Some(found) = tally.found_with(signature) {
-                // The lowest seed stands for all, so it has to be a certain one.
-                found.seeds.extend(doubtful.seeds.split_off(&found.seed()));
+                found.confirmed = Some(found.seed());
+                found.seeds.extend(doubtful.seeds);
             } else {
                 match self.confirmed(&doubtful, &tally.excesses) {
                     Some(found) => tally.note(found),
@@ -38,7 +38,7 @@ impl Campaign {
         tally.sort();
     }
 
-    /// The seed that has confirmed a failure, and the later ones.
+    /// The failure without the seeds that pass at full size. `None` if no repeated one fails there.
     fn confirmed(&self, doubtful: &Found, excesses: &BTreeSet<(u64, i64)>) -> Option<Found> {
         let excesses = BTreeMap::from_iter(excesses.iter().copied());
         let worst = doubtful.seeds.iter().sorted_by_key(|seed| Reverse(excesses.get(seed)));
@@ -52,8 +52,8 @@ impl Campaign {
 
         let mut seeds = doubtful.seeds.clone();
         seeds.retain(|seed| trials.get(seed).is_none_or(|trial| trial.status() != Status::Passed));
-        let (first, trial) = trials.iter().find(|(_, trial)| trial.status() == Status::Failed)?;
-        Some(Found { failure: trial.failure()?.clone(), seeds: seeds.split_off(first) })
+        let (&seed, trial) = trials.iter().find(|(_, trial)| trial.status() == Status::Failed)?;
+        Some(Found { failure: trial.failure()?.clone(), seeds, confirmed: Some(seed) })
     }
 
     /// The scenario that decides whether a seed fails. After Ctrl-C, it is the drawn one.
@@ -66,7 +66,7 @@ impl Campaign {
 
     /// A run of a failure, or `None` if it does not recur.
     pub fn case(&self, found: &Found) -> Option<Case> {
-        found.seeds.iter().take(CONFIRMATIONS_MAX).find_map(|&seed| {
+        found.seeds.range(found.seed()..).take(CONFIRMATIONS_MAX).find_map(|&seed| {
             Trials::AT_FULL_SIZE.failure_of(&self.saved_scenario(seed), self.changes(seed))
         })
     }
@@ -103,7 +103,7 @@ impl Campaign {
             .copied()
             .take(PATIENCE as usize)
             .find(|seed| self.shows_harm(*seed))?;
-        Some(Found { failure: attempt(self, seed).failure?, seeds: BTreeSet::from([seed]) })
+        Some(Found::of(attempt(self, seed).failure?, seed))
     }
 
     /// Shrinks the failing run with the lowest seed. `on_smaller` gets each scenario that is the

@@ -17,16 +17,23 @@ use crate::shard;
 /// Failures with the same signature.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Found {
-    /// The failure of the lowest seed.
+    /// The failure of the [seed](Found::seed) that represents all.
     pub failure: Failure,
     /// Every seed that fails like this.
     pub seeds: BTreeSet<u64>,
+    /// A seed that fails for certain, if others have failed only on a small copy.
+    #[serde(skip)]
+    pub confirmed: Option<u64>,
 }
 
 impl Found {
-    /// The lowest seed, which represents all of them.
+    pub fn of(failure: Failure, seed: u64) -> Found {
+        Found { failure, seeds: BTreeSet::from([seed]), confirmed: None }
+    }
+
+    /// The seed that represents all of them: the confirmed one, or else the lowest.
     pub fn seed(&self) -> u64 {
-        *self.seeds.first().expect("it was found with a seed")
+        self.confirmed.unwrap_or(*self.seeds.first().expect("it was found with a seed"))
     }
 }
 
@@ -144,7 +151,7 @@ impl Tally {
 
         if let Some(failure) = failure.clone() {
             let list = if attempt.is_unconfirmed { &mut run.unconfirmed } else { &mut run.found };
-            list.push(Found { failure, seeds: BTreeSet::from([seed]) });
+            list.push(Found::of(failure, seed));
         }
         self.add(run);
     }
@@ -167,9 +174,11 @@ impl Tally {
 fn add_to(failures: &mut Vec<Found>, new: Found) {
     match failures.iter_mut().find(|found| found.failure.signature == new.failure.signature) {
         Some(found) => {
-            if new.seed() < found.seed() {
+            let seed = new.seed().min(found.seed());
+            if seed != found.seed() {
                 found.failure = new.failure;
             }
+            found.confirmed = found.confirmed.or(new.confirmed).and(Some(seed));
             found.seeds.extend(new.seeds);
         }
         None => failures.push(new),

@@ -108,7 +108,7 @@ pub const FEATURES: &[Feature] = &[
         sizes: &[4, 40],
         inputs: &[inputs::SERVICES],
         exit_codes: ANY_VERDICT,
-        prints: "index.html",
+        prints: " scenarios behaved as expected",
         ..USUAL
     },
     Feature {
@@ -276,7 +276,7 @@ pub const FEATURES: &[Feature] = &[
         dimension: "brokers",
         sizes: &[3, 30],
         needs: &[Need::Tools],
-        prints: "127.0.0.1:",
+        prints: ",127.0.0.1:",
         ..USUAL
     },
     Feature {

@@ -47,7 +47,7 @@ pub const FAILING_AS_DRAWN: Input = Input {
     write: |file, draw| fs::write(file, failing(Draw { size: 1, ..draw })),
 };
 
-/// A folder of different services that pass.
+/// A folder of different services with safe settings.
 pub const SERVICES: Input = Input { name: "services", write: write_services };
 
 pub const MEMBERS: Input =
