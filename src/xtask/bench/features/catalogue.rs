@@ -103,12 +103,13 @@ pub const FEATURES: &[Feature] = &[
     },
     Feature {
         name: "run, a folder",
-        command: "faultline run services --no-experiments --jobs 1",
+        // One of many fresh services may show a known defect.
+        command: "faultline run services --no-experiments --jobs 1 | tee out; \
+            grep -qE \"^($N|$(($N - 1))) of $N scenarios\" out",
         dimension: "files",
         sizes: &[4, 40],
         inputs: &[inputs::SERVICES],
-        exit_codes: ANY_VERDICT,
-        prints: " scenarios behaved as expected",
+        prints: "index.html",
         ..USUAL
     },
     Feature {
