@@ -54,6 +54,18 @@ fn changes(variant: &Value) -> BTreeSet<String> {
 }
 
 #[test]
+fn a_limit_that_is_still_broken_is_not_called_better() {
+    let (code, variant) = compared(GROUPS, &with_session("35000"));
+    let changes = changes(&variant);
+    assert_eq!(code, 0, "{changes:?}");
+    assert!(
+        changes.contains("broken-less: processing-delay in slow when own-faults"),
+        "{changes:?}"
+    );
+    assert!(!changes.iter().any(|change| change.starts_with("better")), "{changes:?}");
+}
+
+#[test]
 fn a_shorter_session_is_better_for_its_group_and_its_price_is_rebalances() {
     let (code, variant) = compared(GROUPS, &with_session("10000"));
     let changes = changes(&variant);
@@ -211,7 +223,8 @@ fn swapping_two_files_swaps_better_and_worse() {
         for change in changes(&compared(old, new).1) {
             let (kind, subject) = change.split_once(": ").unwrap();
             if kind != "fails-alike" {
-                sides[usize::from(kind == "better")].insert(subject.to_owned());
+                sides[usize::from(["better", "broken-less"].contains(&kind))]
+                    .insert(subject.to_owned());
             }
         }
         sides

@@ -50,6 +50,7 @@ baseline-section =
     .broken-worse = Broken limits that are clearly worse
     .worse = Worse
     .better = Better
+    .broken-less = Limits that are still broken, by less
     .fails-alike = Broken in both files
     .price = The price, which does not change the exit code
 baseline-column =

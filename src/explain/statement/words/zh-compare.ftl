@@ -46,6 +46,7 @@ baseline-section =
     .broken-worse = 原本就超出、现在明显更差的界限
     .worse = 变差
     .better = 变好
+    .broken-less = 有所改善、但仍然超出的界限
     .fails-alike = 两个文件都超出的界限
     .price = 代价（不影响退出码）
 baseline-column =

@@ -36,6 +36,8 @@ pub enum Kind {
     /// It is worse without faults, or in a deployment.
     Price,
     Better,
+    /// Both break the limit, and the new one by clearly less.
+    BrokenLess,
     FailsAlike,
 }
 
@@ -206,6 +208,7 @@ fn kind_of(old: &Series<'_>, new: &Series<'_>, situation: &Situation) -> Option<
 
     match shift(old, new) {
         Some(Kind::Worse) if !is_kept => Some(Kind::BrokenWorse),
+        Some(Kind::Better) if !is_kept => Some(Kind::BrokenLess),
         Some(Kind::Worse) if situation.shows_price() => Some(Kind::Price),
         None if !is_kept => Some(Kind::FailsAlike),
         shift => shift,
