@@ -423,12 +423,14 @@ fn explain_piece<'r, 'a>(
     waits: &[(Period, Waiter)],
     piece: &Piece,
 ) -> ExplanationBuilder<'r, 'a> {
-    let mut explanation = ExplanationBuilder::new(run, entry.kind, piece.subject.partition);
-    explanation.draft.client = entry.scope.client;
-    explanation.draft.period = Some(piece.subject.period);
-
     let wait = waits.iter().find(|(period, _)| *period == piece.subject.period);
-    explanation.note_waiter(wait.expect("a piece is of a wait").1);
+    let &(period, waiter) = wait.expect("a piece is of a wait");
+    let waiting = subject_of(entry, period, waiter).expect("that wait has a path");
+
+    let mut explanation = ExplanationBuilder::new(run, entry.kind, waiting.partition);
+    explanation.draft.client = entry.scope.client;
+    explanation.draft.period = Some(period);
+    explanation.note_waiter(waiter);
     explanation.decide_party(piece.subject, piece.party, piece.now);
     explanation
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use faultline_fuzz::generate::service::{Service, Settings};
-use faultline_run_report::{CheckedRun, Language, Metric, answer};
+use faultline_run_report::{CheckedRun, Language, Metric, View, answer};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Variant, Workload, parse, with_overrides};
@@ -45,12 +45,44 @@ impl Wait {
     fn of(seed: u64) -> Option<Wait> {
         let metric = [Metric::ProcessingDelay, Metric::WriteOutage][seed as usize % 2];
         let text = with_long_fault(service_of(Settings::Textbook, seed), metric)?.text();
-        let own = parse("service", "", &text).unwrap();
-        let (text, scenario) = with_overrides(&own, &text, &[BOUNDS.to_owned()]).unwrap();
+        Wait::in_file(seed, &text, View::SOURCE, metric)
+    }
+
+    /// The wait of the last group alone, after a member of its stage has failed with an output. For
+    /// a reader of committed records, that is in an open transaction, and otherwise not yet sent.
+    fn behind_stage(seed: u64) -> Option<Wait> {
+        let mut service = service_of(Settings::Textbook, seed);
+        service.faults.clear();
+        service.duration = Duration::from_secs(150);
+        service.remove_records();
+        service.expect = "'group=billing' = { processing-delay = '< 5s' }".to_owned();
+
+        let mut text = service.text();
+        service.scenario().variants[0].workloads.iter().find_map(Workload::output)?;
+
+        let mut when = "client(consumer-1).has-open-transaction";
+        if seed.is_multiple_of(2) {
+            when = "fault(1).ended";
+            text = text.replace("read_committed", "read_uncommitted");
+            text += "[[fault]]\nat = '10s'\ndo = 'drop-message'\nrequest = 'Produce'\n\
+                     direction = 'request'\nfrom = 'client(consumer-1)'\ncount = 1\n";
+        }
+
+        let action = ["crash", "power-loss", "pause", "isolate"][seed as usize / 2 % 4];
+        text += &format!(
+            "[[fault]]\nat = '10s'\nwhen = '{when}'\ndo = '{action}'\n\
+             target = 'client(consumer-1)'\nfor = '100s'\n"
+        );
+        Wait::in_file(seed, &text, View::Group("billing".into()), Metric::ProcessingDelay)
+    }
+
+    fn in_file(seed: u64, text: &str, view: View, metric: Metric) -> Option<Wait> {
+        let own = parse("service", "", text).unwrap();
+        let (text, scenario) = with_overrides(&own, text, &[BOUNDS.to_owned()]).unwrap();
 
         let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
         let run = CheckedRun::of(&scenario, 0, &outcome);
-        let ms = run.metrics.get(metric).filter(|ms| *ms >= LONG_MS)?;
+        let ms = run.metrics.get_in(view, metric).filter(|ms| *ms >= LONG_MS)?;
         if run.first_occurrence()?.harm.metric() != Some(metric) {
             return None;
         }
@@ -61,7 +93,7 @@ impl Wait {
             if !settings.is_empty()
                 && let Ok((_, shorter)) = with_overrides(&scenario, &text, &settings)
             {
-                halved.extend(measured(&shorter, metric).map(|ms| (key, ms)));
+                halved.extend(measured(&shorter, view, metric).map(|ms| (key, ms)));
             }
         }
 
@@ -114,9 +146,9 @@ fn with_long_fault(mut service: Service, metric: Metric) -> Option<Service> {
     Some(service)
 }
 
-fn measured(scenario: &Scenario, metric: Metric) -> Option<u64> {
+fn measured(scenario: &Scenario, view: View, metric: Metric) -> Option<u64> {
     let outcome = run_one(scenario, 0, scenario.seed, RunOptions::default());
-    CheckedRun::with_metrics(scenario, 0, &outcome).metrics.get(metric)
+    CheckedRun::with_metrics(scenario, 0, &outcome).metrics.get_in(view, metric)
 }
 
 /// The arguments of `--set` that give each holder of a timeout half of its own value.
@@ -176,12 +208,22 @@ fn assert_share(waits: &[Wait], name: &str, percent: usize, law: impl Fn(&Wait) 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn why_names_the_timeout_that_decided_a_long_wait() {
+    assert_paths_hold(sample(24, 1..=240), Wait::of);
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn why_names_the_timeout_of_a_stage_that_decided_the_wait_of_its_reader() {
+    assert_paths_hold(sample(16, 1..=120), Wait::behind_stage);
+}
+
+fn assert_paths_hold(seeds: Vec<u64>, wait_of: fn(u64) -> Option<Wait>) {
     let mut waits = Vec::new();
     let collect = |wait| {
         waits.extend(wait);
         Ok::<(), Infallible>(())
     };
-    let Ok(()) = in_order(sample(24, 1..=240), cores(), Wait::of, |_| false, collect);
+    let Ok(()) = in_order(seeds, cores(), wait_of, |_| false, collect);
     assert!(waits.len() >= 4, "only {} services have a long wait", waits.len());
 
     for wait in &waits {

@@ -55,13 +55,16 @@ impl IndexedRun<'_> {
         wait.acked.map_or(wait.from, |acked| acked.clamp(wait.from, wait.until.max(wait.from)))
     }
 
-    /// The group of a member, and the partition from which it has read the record with a value.
-    fn input_of(&self, member: Name, value: u64) -> Option<(Name, Name)> {
-        let workload = self.workload(member)?;
-        let all = self.outcome.timeline.leaderships().iter().map(|state| state.partition.name);
-        let mut inputs = all.filter(|partition| workload.has_topic(topic_of(partition)));
-        let input = inputs.find(|it| self.outcome.timeline.record(*it, value).is_some())?;
-        Some((self.group_of(member)?, input))
+    /// The last send of a record before it was written. A stage sends an output again if the first
+    /// member has failed, or has aborted its transaction.
+    pub(crate) fn last_send(&self, partition: Name, wait: RecordWait) -> usize {
+        if self.group_of(self.machine(wait.sent)).is_none() {
+            return wait.sent;
+        }
+
+        let send = TraceKind::Sent { partition, value: wait.value };
+        let mut events = self.partition_events(partition, wait.sent..self.end_of_send(wait));
+        events.rfind(|(_, what)| **what == send).map_or(wait.sent, |(at, _)| at)
     }
 
     /// The group's last failure before an event, if its record is neither done nor going to be
@@ -119,7 +122,9 @@ impl ExplanationBuilder<'_, '_> {
         let run = self.run;
         let written = run.end_of_send(wait);
         if now < run.trace[written].at {
-            return self.decide_unwritten(wait, run.period(wait.from, written), now);
+            let sent = run.last_send(self.partition, wait);
+            let period = run.period(sent.max(wait.from), written);
+            return self.decide_producer_wait(run.machine(sent), period, now);
         }
 
         let period = run.period(written, wait.until.max(written));
@@ -127,31 +132,6 @@ impl ExplanationBuilder<'_, '_> {
         holder
             .and_then(|member| self.decide_member(member, period, now))
             .or_else(|| self.decide_group_wait(group, period, now))
-    }
-
-    /// If a member of a stage ends or loses its place before its output is written, the next owner
-    /// of the input writes it again. So that record waits for the stage, and not for the member.
-    fn decide_unwritten(&mut self, wait: RecordWait, period: Period, now: Time) -> Option<Mode> {
-        let run = self.run;
-        let sender = run.machine(wait.sent);
-        let present = run.after(now).max(wait.sent);
-        let has_ended = run.first_event(sender, wait.sent..present, is_end).is_some();
-        let eviction = run.first_eviction(sender, wait.sent..run.end_of_send(wait));
-        let is_given_up = has_ended || eviction.is_some();
-        let orphan = if is_given_up { run.input_of(sender, wait.value) } else { None };
-        let Some((stage, input)) = orphan else {
-            return self.decide_producer_wait(sender, period, now);
-        };
-
-        let output = std::mem::replace(&mut self.partition, input);
-        let mode = match eviction {
-            Some(event) if present <= event && !has_ended => {
-                self.decide_removal(sender, event, now)
-            }
-            Some(_) | None => self.decide_group_wait(stage, period, now),
-        };
-        self.partition = output;
-        mode
     }
 
     /// Decides why a group did not process the next record of the explanation's partition, at one

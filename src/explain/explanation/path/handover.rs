@@ -217,11 +217,10 @@ impl Walk<'_, '_> {
         };
         let Release::Timer(timer) = piece.release else { return self.party };
 
-        // A new coordinator gives each member a whole session. It may be one of an earlier stage.
+        // A new coordinator gives each member a whole session.
         let event = run.timer(timer);
         if matches!(event.limit, Limit::MemberSession | Limit::ConsumerSession) {
-            let member = event.about.filter(|it| group.is_some() && run.group_of(*it).is_some());
-            return member.map_or(Party::Waiter, Party::Coordinator);
+            return in_group(event.about).map_or(Party::Waiter, Party::Coordinator);
         }
         match (self.party, in_group(Some(run.machine(timer)))) {
             (Party::Waiter, Some(member)) => Party::Member(member),
@@ -398,7 +397,7 @@ impl ExplanationBuilder<'_, '_> {
     }
 
     /// Decides why a group has waited for a member that it has lost with this `event`.
-    pub fn decide_removal(&mut self, member: Name, event: usize, now: Time) -> Option<Mode> {
+    pub(super) fn decide_removal(&mut self, member: Name, event: usize, now: Time) -> Option<Mode> {
         let run = self.run;
         let Some(timer) = run.timer_behind(event, &member) else {
             let mut timers = run.timers(run.during(run.period(event, event)));

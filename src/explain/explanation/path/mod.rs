@@ -311,8 +311,8 @@ impl ExplanationBuilder<'_, '_> {
     pub fn decide_by_path(&mut self, waiting: Waiting, period: Period) -> Option<Mode> {
         let run = self.run;
         let subject = Subject { waiting, partition: self.partition, period };
-        let (party, now) = run.telling_moment(subject);
-        let mode = self.decide_party(subject, party, now);
+        let (told, party, now) = run.telling_moment(subject);
+        let mode = self.decide_party(told, party, now);
 
         self.when_told(move |explanation| {
             let pieces = run.walk(subject, Ending::Unfinished);
@@ -328,8 +328,8 @@ impl ExplanationBuilder<'_, '_> {
     /// As [`ExplanationBuilder::decide_by_path`], for a wait that is not the explanation's subject.
     pub fn decide_second_mode(&mut self, waiting: Waiting, period: Period) -> Option<Mode> {
         let subject = Subject { waiting, partition: self.partition, period };
-        let (party, now) = self.run.telling_moment(subject);
-        self.decide_party(subject, party, now)
+        let (told, party, now) = self.run.telling_moment(subject);
+        self.decide_party(told, party, now)
     }
 }
 
@@ -339,13 +339,13 @@ impl IndexedRun<'_> {
         self.walk(subject, Ending::Released)
     }
 
-    /// The party and the moment of an unfinished wait's leading piece. An outage fails thousands of
-    /// sends, which do not need a walk each.
-    fn telling_moment(&self, subject: Subject) -> (Party, Time) {
+    /// The subject, the party and the moment of an unfinished wait's leading piece. An outage fails
+    /// thousands of sends, which do not need a walk each.
+    fn telling_moment(&self, subject: Subject) -> (Subject, Party, Time) {
         let of_own_walk = || {
             let pieces = self.walk(subject, Ending::Unfinished);
             let leading = self.leading(&pieces);
-            (leading.party, leading.now)
+            (leading.subject, leading.party, leading.now)
         };
         let Waiting::Send { producer } = subject.waiting else { return of_own_walk() };
 
@@ -354,11 +354,11 @@ impl IndexedRun<'_> {
         let key = (producer, subject.partition, times);
         let known = self.moments_of_sends.borrow().get(&key).copied();
         if let Some(now) = known.filter(|now| subject.period.has(*now)) {
-            return (Party::Waiter, now);
+            return (subject, Party::Waiter, now);
         }
 
-        let (party, now) = of_own_walk();
+        let (_, party, now) = of_own_walk();
         self.moments_of_sends.borrow_mut().insert(key, now);
-        (party, now)
+        (subject, party, now)
     }
 }

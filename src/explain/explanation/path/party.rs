@@ -5,7 +5,7 @@ use faultline_protocol::observe::ClientPart;
 use faultline_protocol::{BrokerId, topic_of};
 use faultline_statement::Mode;
 use faultline_timeline::groups::Wait as RecordWait;
-use faultline_trace::{Awaited, broker_of};
+use faultline_trace::{Awaited, TraceKind, broker_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -102,6 +102,27 @@ impl IndexedRun<'_> {
         }
     }
 
+    /// If a stage has sent the record of a subject again, the time of that. Until then, the record
+    /// has waited for the stage to process its input, which is the second value.
+    pub(super) fn wait_for_stage(&self, subject: Subject) -> Option<(Time, Subject)> {
+        let Waiting::Record { wait, .. } = subject.waiting else { return None };
+        let sent = self.last_send(subject.partition, wait);
+        if sent == wait.sent {
+            return None;
+        }
+
+        let member = self.machine(sent);
+        let mut own = (0..sent).rev().filter(|at| self.machine(*at) == member);
+        let input = own.find_map(|at| match self.trace[at].what {
+            TraceKind::Processed { partition, value, .. } if value == Some(wait.value) => {
+                Some(partition)
+            }
+            _ => None,
+        })?;
+        let waiting = Waiting::Group(self.group_of(member)?);
+        Some((self.trace[sent].at, Subject { waiting, partition: input, ..subject }))
+    }
+
     /// The silent broker without a role that a wait is for, and the timer that will end that wait.
     /// Without a timer, the wait names the broker, or ends with its silence.
     fn awaited_silent_broker(&self, wait: Wait, now: Time) -> Option<(BrokerId, Option<usize>)> {
@@ -160,8 +181,10 @@ impl IndexedRun<'_> {
 }
 
 impl ExplanationBuilder<'_, '_> {
-    /// Decides why a `party` holds a subject up at one moment.
+    /// Decides why a `party` holds a subject up at one moment. The subject may be the input of a
+    /// stage, and then has another partition than the explanation.
     pub fn decide_party(&mut self, subject: Subject, party: Party, now: Time) -> Option<Mode> {
+        let own = std::mem::replace(&mut self.partition, subject.partition);
         let period = subject.period;
         let mode = match party {
             Party::Waiter => self.decide_waiter(subject, now),
@@ -173,17 +196,20 @@ impl ExplanationBuilder<'_, '_> {
                 self.decide(rebalance, Mode::Rebalance)
             }
             Party::Removed { member, event } => self.decide_removal(member, event, now),
-            Party::Coordinator(member) => {
-                let log = self.run.coordinator_partition(member, CoordinatorOf::Group)?;
-                self.decide_unavailable(log, now, Needs::Isr).map(|_| Mode::NoCoordinator)
-            }
+            Party::Coordinator(member) => self.decide_absent_coordinator(member, now),
         };
         let mode = mode.or_else(|| self.decide_silent_broker(self.blocker.wait?, now));
 
         if let Some(writer) = self.blocker.writer.filter(|_| mode == Some(Mode::OpenTransaction)) {
             self.note_writer(writer, period, now);
         }
+        self.partition = own;
         mode
+    }
+
+    fn decide_absent_coordinator(&mut self, member: Name, now: Time) -> Option<Mode> {
+        let log = self.run.coordinator_partition(member, CoordinatorOf::Group)?;
+        self.decide_unavailable(log, now, Needs::Isr).map(|_| Mode::NoCoordinator)
     }
 
     fn decide_waiter(&mut self, subject: Subject, now: Time) -> Option<Mode> {

@@ -57,7 +57,7 @@ impl IndexedRun<'_> {
         let mut clients = Vec::from_iter(members.iter().copied().filter(|it| !is_removed(it)));
         clients.extend(pieces.iter().filter_map(|piece| piece.client));
         if let Waiting::Record { wait, .. } = subject.waiting {
-            clients.push(self.machine(wait.sent));
+            clients.push(self.machine(self.last_send(subject.partition, wait)));
         }
 
         let mut partitions = vec![subject.partition];

@@ -76,6 +76,8 @@ pub(super) struct Seen {
 pub(super) struct Walk<'r, 'a> {
     pub run: &'r IndexedRun<'a>,
     pub subject: Subject,
+    /// The subject that takes its place before a time, see [`IndexedRun::wait_for_stage`].
+    earlier: Option<(Time, Subject)>,
     ending: Ending,
     /// Everything after it has its pieces.
     pub cursor: Time,
@@ -116,11 +118,18 @@ impl Seen {
 impl IndexedRun<'_> {
     /// The pieces of a wait, in the order of time.
     pub(super) fn walk(&self, subject: Subject, ending: Ending) -> Vec<Piece> {
-        let cursor = subject.period.until;
-        let mut walk =
-            Walk { run: self, subject, ending, cursor, party: Party::Waiter, pieces: Vec::new() };
+        let mut walk = Walk {
+            run: self,
+            subject,
+            earlier: self.wait_for_stage(subject),
+            ending,
+            cursor: subject.period.until,
+            party: Party::Waiter,
+            pieces: Vec::new(),
+        };
         while walk.cursor > subject.period.from || walk.pieces.is_empty() {
             walk.turn();
+            walk.turn_to_stage();
             walk.take_piece();
         }
 
@@ -132,6 +141,18 @@ impl IndexedRun<'_> {
 }
 
 impl Walk<'_, '_> {
+    /// Follows the input of a stage, once the walk is back at the last send of its output.
+    fn turn_to_stage(&mut self) {
+        if let Some((sent_at, input)) = self.earlier
+            && self.cursor <= sent_at
+            && self.party == Party::Waiter
+        {
+            self.subject = input;
+            self.earlier = None;
+            self.turn();
+        }
+    }
+
     fn take_piece(&mut self) {
         let interval = self.interval_before(self.cursor);
         let now = interval.middle();
@@ -187,7 +208,8 @@ impl Walk<'_, '_> {
     fn interval_before(&self, until: Time) -> Period {
         let start = self.subject.period.from;
         let first_round_trip = if start + ROUND_TRIP < until { start + ROUND_TRIP } else { start };
-        let cut = self.run.cut_before(self.subject.partition, until);
+        let resent_at = self.earlier.map(|(at, _)| at).filter(|at| *at < until);
+        let cut = self.run.cut_before(self.subject.partition, until).max(resent_at);
         Period { from: cut.map_or(first_round_trip, |cut| cut.max(first_round_trip)), until }
     }
 
