@@ -15,6 +15,7 @@ use faultline_world::name::Name;
 use itertools::Itertools as _;
 
 use crate::explanation::ExplanationBuilder;
+use crate::groups::is_end;
 use crate::path::Waiting;
 use crate::run::ALL;
 use crate::settings::Owner;
@@ -329,6 +330,7 @@ impl ExplanationBuilder<'_, '_> {
                 matches!(it.what, TraceKind::Failed { error: OperationError::Abandoned, .. })
             });
             self.follow_all(abandoned.map(|(at, _)| at));
+            self.follow_all(run.first_event(run.machine(began), began..expired, is_end));
             self.note_client_setting(run.machine(began), "transaction.timeout.ms");
         }
     }

@@ -422,8 +422,11 @@ impl<'r, 'a> Builder<'r, 'a> {
         let mut counts: IndexMap<_, usize> = IndexMap::new();
         let mut priorities = Vec::new();
         for (index, Candidate { rank, line, .. }) in candidates.iter().enumerate() {
-            let kind =
-                (<&str>::from(&line.statement.fact), line.setting.as_ref().map(|it| &it.name));
+            let name = match &line.statement.fact {
+                Fact::Fault { fault, .. } => run.variant.faults[fault - 1].action.name(),
+                other => other.into(),
+            };
+            let kind = (name, line.setting.as_ref().map(|it| &it.name));
             let count = counts.entry((*rank as u8, kind)).or_default();
             priorities.push((!line.is_outcome, *rank, *count, index));
             *count += 1;
