@@ -83,8 +83,8 @@ pub enum Metric {
     FailedCommits,
     /// The longest time in which a member tried to commit offsets, and no commit succeeded.
     CommitOutage,
-    /// The longest time from the wish to send a record until a group had processed it. An earlier
-    /// stage's wait does not count.
+    /// The longest time from the wish to send a record until a group had processed it. A stage's
+    /// output counts from its first send.
     ProcessingDelay,
     /// Generations of groups in which the assignment changed. A group that forms before time zero
     /// begins with none.

@@ -13,7 +13,7 @@ use faultline_protocol::observe::{Limit, Observation};
 use faultline_run_report::{CheckedRun, Language, Metric, Verdict, View};
 use faultline_runner::pool::{cores, in_order};
 use faultline_runner::run::{RunOptions, run_one};
-use faultline_scenario::{Scenario, Target, topology, with_overrides};
+use faultline_scenario::{Scenario, Target, Workload, topology, with_overrides};
 use faultline_testkit::sample;
 use faultline_trace::{TraceEvent, TraceKind};
 use itertools::Itertools as _;
@@ -36,6 +36,22 @@ pub fn service_of(settings: Settings, seed: u64) -> Service {
     let mut runner =
         TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
     services(settings).new_tree(&mut runner).expect("nothing is filtered").current()
+}
+
+/// The services whose stage is spread over the racks, and whose groups can keep up with a high
+/// rate. The reader of the stage's output also sees aborted records, so it waits for no transaction.
+pub fn seeds_of_quick_stages() -> impl Iterator<Item = u64> {
+    (1..).filter(|seed| {
+        let variant = service_of(Settings::Any, *seed).scenario().variants.remove(0);
+        let is_stage_in_rack = |client: &Workload| {
+            client.output().is_some() && variant.cluster.client_racks.contains_key(&client.name)
+        };
+        let mut members = variant.workloads.iter().filter_map(Workload::membership);
+
+        members.all(|member| member.processing <= Duration::from_millis(1))
+            && variant.workloads.iter().any(is_stage_in_rack)
+            && variant.workloads.iter().any(|it| it.has_topic("ledger") && !it.reads_committed())
+    })
 }
 
 /// Checks a law on a sample of the services, of which at least a tenth must meet its condition.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use faultline_fuzz::own::incidents::{Incident, Table};
 use faultline_protocol::Offset;
-use faultline_run_report::{CheckedRun, Metric};
+use faultline_run_report::{CheckedRun, Language, Metric, answer};
 use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::playable::is_playable_on_kafka;
 use faultline_scenario::{Fault, Scenario, ScenarioError, When, parse, parse_condition, render};
@@ -206,6 +206,52 @@ fn the_outage_of_a_rack_meets_the_transaction_of_each_sort_of_its_clients() {
     let aim = parse_condition("client(producer-2).has-open-transaction").unwrap();
     let is_aimed = |fault: &Fault| fault.when == When::Condition(aim.clone());
     assert!(faults.any(is_aimed), "{:?}", outage.expectations);
+}
+
+/// A thin load leaves no output in the buffer of a stage, and its reader waits for no transaction.
+const THIN_STAGE: &str = "# Customers hear soon.
+    duration = '60s'
+    topic = [{ name = 'scans', partitions = 2, replication-factor = 3 },
+        { name = 'tracking', replication-factor = 3 }]
+    workload = [
+        { kind = 'produce', topic = 'scans', rate = 2, keys = 8, acks = 'all',
+            config = { 'request.timeout.ms' = 5000 } },
+        { kind = 'consume', topic = 'scans', group = 'router', clients = 2, rack = ['a', 'b'],
+            output = 'tracking', commit = 'transaction', config = { 'request.timeout.ms' = 5000,
+            'session.timeout.ms' = 45000, 'transaction.timeout.ms' = 60000 } },
+        { kind = 'consume', topic = 'tracking', group = 'notifier',
+            config = { 'request.timeout.ms' = 5000, 'session.timeout.ms' = 10000 } }]
+    tolerate = { racks = 1, kinds = ['power-loss', 'client-crash', 'pause'] }
+    expect.'group=notifier' = { processing-delay = '< 35s' }
+    [cluster]
+    brokers = 3
+    racks = ['a', 'b', 'c']
+    config = { 'min.insync.replicas' = 2, 'offsets.topic.num.partitions' = 3,
+        'transaction.state.log.num.partitions' = 3 }
+";
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_stage_also_fails_with_an_output_that_has_not_left_it() {
+    let red_rows = |text: &str| {
+        let mut table = Table::new(&parse("case", "", text).unwrap(), 0, 1).unwrap();
+        table.play_all(&Workers::new(1));
+        assert_eq!(table.gap(), None);
+        Vec::from_iter(table.rows.into_iter().filter(|row| row.breaks_expectation()))
+    };
+
+    let red = red_rows(THIN_STAGE);
+    let names = Vec::from_iter(red.iter().map(|row| row.title.name));
+    assert_eq!(names, [Incident::Outage, Incident::ClientCrash, Incident::ClientFreeze]);
+
+    // The answer names the failure of the rack, and not only the request that was lost for it.
+    let case = &red[0].cases[0].scenario;
+    let run = CheckedRun::of(case, 0, &run_one(case, 0, case.seed, RunOptions::default()));
+    let answer = serde_json::to_value(answer(&run, Language::English)).unwrap();
+    assert_eq!(answer["root"], serde_json::json!([1]), "{answer}");
+    assert!(answer["timeline"].to_string().contains("Power loss of broker 1"), "{answer}");
+
+    assert!(red_rows(&THIN_STAGE.replace("45000", "10000").replace("60000", "10000")).is_empty());
 }
 
 #[test]

@@ -6,14 +6,14 @@ use std::time::Duration;
 use faultline_explore::{Options, Outcome, Space};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::incidents::{Incident, Table};
-use faultline_run_report::Metric;
+use faultline_run_report::{CheckedRun, Metric, View};
 use faultline_scenario::parse;
 use faultline_testkit::sample;
 use faultline_trial::Workers;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::explain::laws::{LawResult, check_on, checked, service_of};
+use crate::explain::laws::{LawResult, check_on, checked, seeds_of_quick_stages, service_of};
 use crate::search::explore::pool;
 use crate::search::search_laws::table_until;
 
@@ -55,45 +55,81 @@ fn a_shortened_trial_has_the_verdict_of_the_whole_one() {
     });
 }
 
-/// The longest wait of a service if one of its racks loses power, at any of 20 random moments.
-fn longest_wait_by_chance(service: &Service, metric: Metric, seed: u64) -> Option<u64> {
+/// The runs of a service in which one of its racks loses power, at 20 random moments from 5 s on.
+fn struck_by_chance(service: &Service, latest_ms: u64, seed: u64) -> Vec<CheckedRun> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
-    let mut longest = None;
+    let mut runs = Vec::new();
     for rack in ["a", "b", "c"].into_iter().cycle().take(20) {
         let mut struck = service.clone();
         struck.duration = Duration::from_secs(90);
         struck.tolerate += &format!(
             "\n[[fault]]\nat = '{}ms'\ndo = 'power-loss'\ntarget = 'rack({rack})'\nfor = '45s'",
-            random.random_range(5_000..30_000)
+            random.random_range(5_000..latest_ms)
         );
-        longest = longest.max(checked(&struck).metrics.get(metric));
+        runs.push(checked(&struck));
     }
-    longest
+    runs
 }
 
-/// Each service gets the hardest such limit: the one that its worst moment breaks by just a tenth.
+/// Gives a service the hardest limit for one `group`, or for all: the one that the worst of some
+/// `runs` breaks by just a tenth. Returns `None` if they have no such wait.
+fn passes_hardest_limit(
+    mut service: Service,
+    runs: &[CheckedRun],
+    group: Option<&str>,
+    metric: Metric,
+) -> Option<bool> {
+    let (view, key) = match group {
+        Some(name) => (View::Group(name.into()), format!("group={name}")),
+        None => (View::SOURCE, "*".to_owned()),
+    };
+    let longest = runs.iter().filter_map(|run| run.metrics.get_in(view, metric)).max()?;
+    service.expect = format!("'{key}' = {{ {} = '< {}ms' }}", metric.name(), longest * 10 / 11);
+
+    let table = table_until(&service.scenario(), |row| row.breaks_expectation());
+    let has_passed = !table.rows.iter().any(|row| row.breaks_expectation());
+    if has_passed {
+        println!("this service passes:\n{}", service.text());
+    }
+    Some(has_passed)
+}
+
+#[track_caller]
+fn assert_nearly_all_are_red(seeds: &[u64], passes: impl Fn(&u64) -> Option<bool> + Sync) {
+    let results = Workers::new(faultline_runner::pool::cores()).map(seeds, passes);
+    let applied = results.iter().flatten().count();
+    let missed = results.iter().flatten().filter(|has_passed| **has_passed).count();
+    println!("the table is red for {} of {applied} services", applied - missed);
+    assert!(applied * 2 >= results.len() && missed * 20 <= applied);
+}
+
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_limit_that_a_rack_breaks_at_a_random_moment_makes_the_table_red() {
-    let is_missed = |&seed: &u64| {
-        let mut service = in_danger(service_of(Settings::Any, seed));
+    assert_nearly_all_are_red(&sample(1, 1..=20), |&seed| {
+        let service = in_danger(service_of(Settings::Any, seed));
         let metric = [Metric::WriteOutage, Metric::ProcessingDelay][seed as usize % 2];
-        let limit = longest_wait_by_chance(&service, metric, seed)? * 10 / 11;
-        service.expect = format!("'*' = {{ {} = '< {limit}ms' }}", metric.name());
+        let runs = struck_by_chance(&service, 30_000, seed);
+        passes_hardest_limit(service, &runs, None, metric)
+    });
+}
 
-        let table = table_until(&service.scenario(), |row| row.breaks_expectation());
-        let is_missed = !table.rows.iter().any(|row| row.breaks_expectation());
-        if is_missed {
-            println!("service {seed} passes:\n{}", service.text());
-        }
-        Some(is_missed)
-    };
+/// A busy stage is often in a state that the small copy never shows by chance.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
+    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
+        let mut busy = service_of(Settings::Any, seed);
+        busy.multiply(&["rate"], 30);
+        let endless = in_danger(busy.clone());
 
-    let results = Workers::new(faultline_runner::pool::cores()).map(&sample(1, 1..=20), is_missed);
-    let applied = results.iter().flatten().count();
-    let missed = results.iter().flatten().filter(|is_missed| **is_missed).count();
-    println!("the table is red for {} of {applied} services", applied - missed);
-    assert!(applied * 2 >= results.len() && missed * 20 <= applied);
+        // Records are dear, so the load of the random moments ends after 8 s.
+        busy.multiply(&["records"], 4);
+        busy.faults.clear();
+        busy.tolerate = endless.tolerate.clone();
+        let runs = struck_by_chance(&busy, 7_000, seed);
+        passes_hardest_limit(endless, &runs, Some("billing"), Metric::ProcessingDelay)
+    });
 }
 
 /// Each has the keys of its producer, those of a group, and the kinds that it tolerates.

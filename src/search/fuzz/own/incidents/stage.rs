@@ -15,7 +15,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 
 use super::focus::{self, Focus};
-use super::plan::{Aim, Planned, Planner, Schedule};
+use super::plan::{Aim, Planned, Planner, Preparation, Schedule};
 use super::standstill::Standstill;
 use crate::lengths::Lengths;
 use crate::load;
@@ -185,9 +185,15 @@ impl Stage {
             title += " Preferred leaders return at once, as they do by chance.";
         }
 
-        if schedule.pauses_for_timing {
-            title += " The pause gives the member a whole batch, as a busy hour does.";
-        }
+        title += match schedule.preparation {
+            Some(Preparation::WholeBatch) => {
+                " The pause gives the member a whole batch, as a busy hour does."
+            }
+            Some(Preparation::UnsentOutput) => {
+                " The lost request keeps an output in the member's buffer, as a busy hour does."
+            }
+            None => "",
+        };
         if let Some((member, work)) = &schedule.slow_work {
             let work = slow_down(variant, member, *work);
             let work = format_duration(work);

@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use faultline_config::{Acks, Commits, Stores};
 use faultline_scenario::{
-    CommitStyle, Danger, Expectation, Fault, FaultKind, Messages, NetworkAction, ProcessAction,
-    Role, Roll, Target, When, Workload,
+    CommitStyle, Danger, Expectation, Fault, FaultKind, ProcessAction, Role, Roll, Target, When,
+    Workload,
 };
+use faultline_trial::limits::is_upper_limit;
 use faultline_verdict::Metric;
 use faultline_world::sim::Direction;
 use itertools::Itertools as _;
-use kafka_protocol::messages::ApiKey;
 
-use super::schedule::{Schedule, client, failure, restart};
+use super::schedule::{Preparation, Schedule, client, failure, lost_produce, restart};
 use super::{MOMENT, Planner};
-use crate::generate::request_of;
 use crate::lengths::LENGTH_MAX;
 use crate::own::incidents::focus::Focus;
 
@@ -60,11 +59,44 @@ impl<'a> Planner<'a> {
         aimed
     }
 
+    /// The runs in which a schedule takes a client away: one for each of its dangers.
+    pub(super) fn at_each_danger_of(
+        &self,
+        client: &Workload,
+        schedule: Schedule,
+        focus: &Focus,
+    ) -> Vec<Schedule> {
+        let mut schedules = vec![self.at_danger_of(client, schedule.clone(), focus)];
+        if self.is_unsent_output_dangerous(client) {
+            schedules.push(schedule.awaiting_unsent_output(client, focus));
+        }
+        schedules
+    }
+
+    /// Whether a limited delay includes the failover of a stage only if its output has not left it.
+    /// An open transaction does not hold up a group that also reads aborted records.
+    fn is_unsent_output_dangerous(&self, stage: &Workload) -> bool {
+        let Some(output) = stage.output() else { return false };
+        if self.has_slow_links || stage.program().is_some() || self.own_focus(stage).is_none() {
+            return false;
+        }
+
+        let is_limited = |group: &str| {
+            self.variant.expect.iter().any(|it| {
+                is_upper_limit(it) && is_about(it, Metric::ProcessingDelay, group, &output.topic)
+            })
+        };
+        let mut readers = self.variant.workloads.iter().filter(|it| it.has_topic(&output.topic));
+        readers.any(|reader| {
+            !reader.reads_committed() && reader.membership().is_some_and(|it| is_limited(&it.group))
+        })
+    }
+
     /// The client itself fails, when it has a danger or else when a record has reached it.
-    fn failure_of(&self, kind: FaultKind, workload: &Workload, length: Duration) -> Schedule {
+    fn failures_of(&self, kind: FaultKind, workload: &Workload, length: Duration) -> Vec<Schedule> {
         let focus = self.focus_of(workload);
         let fault = failure(kind, client(workload), self.at_work(workload, &focus), length);
-        self.at_danger_of(workload, Schedule::new(vec![fault], focus.at + length), &focus)
+        self.at_each_danger_of(workload, Schedule::new(vec![fault], focus.at + length), &focus)
     }
 
     /// The first append of a transaction takes three trips, and a record needs two to its reader.
@@ -99,15 +131,7 @@ impl<'a> Planner<'a> {
                 continue;
             }
 
-            let messages = Messages {
-                request: request_of(ApiKey::Produce),
-                direction: Direction::Response,
-                from: None,
-                to: Some(client(producer)),
-                count: Some(1),
-            };
-            let drop = NetworkAction::DropMessage { messages };
-            let fault = Fault::generated(focus.start(), drop, None, None);
+            let fault = lost_produce(Direction::Response, producer, focus.start());
             schedules.push(Schedule::new(vec![fault], focus.at));
         }
         schedules
@@ -123,7 +147,7 @@ impl<'a> Planner<'a> {
     pub(super) fn client_crashes(&self) -> Vec<Schedule> {
         let mut schedules = Vec::new();
         for member in self.busy_members() {
-            schedules.push(self.failure_of(FaultKind::Crash, member, self.lengths.consumers));
+            schedules.extend(self.failures_of(FaultKind::Crash, member, self.lengths.consumers));
             schedules.push(self.restart_at_work(member));
 
             // Races need slow links, and there the waits that aim a crash do not count.
@@ -137,7 +161,7 @@ impl<'a> Planner<'a> {
         }
 
         for (producer, _) in self.distinct_producers() {
-            schedules.push(self.failure_of(FaultKind::Crash, producer, self.lengths.producers));
+            schedules.extend(self.failures_of(FaultKind::Crash, producer, self.lengths.producers));
         }
         schedules
     }
@@ -202,7 +226,7 @@ impl<'a> Planner<'a> {
         let resumed = Focus { at: focus.at + length, until, ..focus };
         let restart = self.restart(member, &resumed);
         let aimed = restart.awaiting(client(member), Danger::UncommittedWork, &resumed);
-        Some(Schedule { pauses_for_timing: true, ..aimed.with(pause) })
+        Some(Schedule { preparation: Some(Preparation::WholeBatch), ..aimed.with(pause) })
     }
 
     /// A stage has written its output, and has yet to commit its input.
@@ -249,11 +273,15 @@ impl<'a> Planner<'a> {
     pub(super) fn client_freezes(&self) -> Vec<Schedule> {
         let mut schedules = Vec::new();
         for member in self.busy_members() {
-            schedules.push(self.failure_of(FaultKind::Pause, member, self.lengths.consumers));
+            schedules.extend(self.failures_of(FaultKind::Pause, member, self.lengths.consumers));
         }
         for (producer, _) in self.distinct_producers() {
             if producer.transactional_id().is_some() {
-                schedules.push(self.failure_of(FaultKind::Pause, producer, self.lengths.producers));
+                schedules.extend(self.failures_of(
+                    FaultKind::Pause,
+                    producer,
+                    self.lengths.producers,
+                ));
             }
         }
         schedules
@@ -352,7 +380,12 @@ fn can_commit_early(member: &Workload) -> bool {
 
 /// Whether an expectation counts the records of a topic that a group skips.
 pub fn limits_skips(expectation: &Expectation, group: &str, topic: &str) -> bool {
-    expectation.metric == Metric::Skipped.name()
+    is_about(expectation, Metric::Skipped, group, topic)
+}
+
+/// Whether an expectation has this metric, and includes what a group does in a topic.
+fn is_about(expectation: &Expectation, metric: Metric, group: &str, topic: &str) -> bool {
+    expectation.metric == metric.name()
         && expectation.group.as_ref().is_none_or(|it| it == group)
         && expectation.topic.as_ref().is_none_or(|it| it == topic)
 }

@@ -14,7 +14,7 @@ use itertools::Itertools as _;
 
 pub use self::clients::limits_skips;
 use self::schedule::failure;
-pub use self::schedule::{Aim, Schedule};
+pub use self::schedule::{Aim, Preparation, Schedule};
 use super::focus::Focus;
 use super::title::{Incident, Title, Unit};
 use crate::lengths::Lengths;
@@ -156,7 +156,10 @@ impl<'a> Planner<'a> {
         // Slow links bring a lag of their own, whatever `kinds` says.
         let only_aims = match FaultKind::of(fault, self.variant) {
             Some(FaultKind::Slow) => incident != Incident::SlowBroker,
-            Some(FaultKind::Pause) => schedule.pauses_for_timing,
+            Some(FaultKind::Pause) => schedule.preparation == Some(Preparation::WholeBatch),
+            Some(FaultKind::LostResponse) => {
+                schedule.preparation == Some(Preparation::UnsentOutput)
+            }
             _ => false,
         };
         only_aims || self.allows(fault)

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use faultline_scenario::{
-    Action, Condition, Danger, DiskAction, Fault, FaultKind, Links, NetworkAction, ProcessAction,
-    Target, When, Workload,
+    Action, Condition, Danger, DiskAction, Fault, FaultKind, Links, Messages, NetworkAction,
+    ProcessAction, Target, When, Workload,
 };
-use faultline_world::sim::{DiskScope, Survivors};
+use faultline_world::sim::{Direction, DiskScope, Survivors};
+use kafka_protocol::messages::ApiKey;
 
+use crate::generate::request_of;
 use crate::own::incidents::focus::{Focus, Start};
 
 #[derive(Clone, PartialEq, Debug)]
@@ -19,10 +21,18 @@ pub struct Schedule {
     pub aim: Option<Aim>,
     /// Its harm needs records that are older than the allowed lag, and still in the page cache.
     pub needs_old_page_cache: bool,
-    /// Its pause only gives a member a whole batch, so it need not be tolerated.
-    pub pauses_for_timing: bool,
+    pub preparation: Option<Preparation>,
     /// This member needs so long for a record on average, which keeps it at work.
     pub slow_work: Option<(String, Duration)>,
+}
+
+/// A fault that only puts a member into a state of its busy hours, so it need not be tolerated.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Preparation {
+    /// A pause lets a whole batch collect for its next poll.
+    WholeBatch,
+    /// A lost request puts an output back into the buffer of its producer.
+    UnsentOutput,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -41,26 +51,39 @@ impl Schedule {
             ends_at,
             aim: None,
             needs_old_page_cache: false,
-            pauses_for_timing: false,
+            preparation: None,
             slow_work: None,
         }
     }
 
     /// Lets its first fault wait for a danger, for as long as the records of a `focus` last.
-    pub(super) fn awaiting(mut self, of: Target, danger: Danger, focus: &Focus) -> Schedule {
-        let condition = Condition::Danger { of, danger };
+    pub(super) fn awaiting(self, of: Target, danger: Danger, focus: &Focus) -> Schedule {
+        let mut aimed = self.starting_when(Condition::Danger { of, danger }, focus);
+
+        // A member that commits each record at once never has uncommitted work.
+        if danger == Danger::UncommittedWork {
+            aimed.aim = None;
+        }
+        aimed
+    }
+
+    /// Lets its first fault wait until a `stage` has an output that is in no log and in no request.
+    pub(super) fn awaiting_unsent_output(self, stage: &Workload, focus: &Focus) -> Schedule {
+        let is_lost = Condition::Fault { index: self.faults.len() + 1, ended: true };
+        let loss = lost_produce(Direction::Request, stage, focus.start());
+        let aimed = self.starting_when(is_lost, focus).with(loss);
+        Schedule { preparation: Some(Preparation::UnsentOutput), ..aimed }
+    }
+
+    fn starting_when(mut self, condition: Condition, focus: &Focus) -> Schedule {
         let first = &mut self.faults[0];
         first.when = When::Condition(condition.clone());
         first.not_before = Some((focus.at, focus.at));
         first.latest = Some(focus.until);
         first.after = Duration::ZERO;
 
-        let ends_at = focus.until + first.duration.unwrap_or_default();
-
-        // A member that commits each record at once never has uncommitted work.
-        let aim =
-            if danger == Danger::UncommittedWork { None } else { Some(Aim::Danger(condition)) };
-        Schedule { ends_at: ends_at.max(self.ends_at), aim, ..self }
+        let ends_at = self.ends_at.max(focus.until + first.duration.unwrap_or_default());
+        Schedule { ends_at, aim: Some(Aim::Danger(condition)), ..self }
     }
 
     /// Adds a fault that brings its danger about.
@@ -78,6 +101,17 @@ pub(super) fn restart(member: &Workload, start: Start) -> Fault {
 pub(super) fn delay(links: Links, by: Duration, start: Start, length: Duration) -> Fault {
     let delay = NetworkAction::Delay { links, by, jitter: Duration::ZERO };
     Fault::generated(start, delay, None, Some(length))
+}
+
+/// Drops the next Produce request of a `writer`, or the response to it.
+pub(super) fn lost_produce(direction: Direction, writer: &Workload, start: Start) -> Fault {
+    let (from, to) = match direction {
+        Direction::Request => (Some(client(writer)), None),
+        Direction::Response => (None, Some(client(writer))),
+    };
+    let request = request_of(ApiKey::Produce);
+    let messages = Messages { request, direction, from, to, count: Some(1) };
+    Fault::generated(start, NetworkAction::DropMessage { messages }, None, None)
 }
 
 pub(super) fn client(workload: &Workload) -> Target {

@@ -108,7 +108,7 @@ impl<'a> Planner<'a> {
 
             let clients = self.endangered_in(&side.targets);
             for (workload, focus) in &clients {
-                schedules.push(self.at_danger_of(workload, plain.clone(), focus));
+                schedules.extend(self.at_each_danger_of(workload, plain.clone(), focus));
             }
             // An earlier moment can miss the load of a topic that starts later.
             if clients.iter().all(|(_, focus)| focus.at + MOMENT < side.focus.at) {
