@@ -1,17 +1,22 @@
 //! Laws that the search of any service must obey, so that a green row can be trusted.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 
 use faultline_experiment::repair_table;
 use faultline_fuzz::Profile;
-use faultline_fuzz::campaign::Campaign;
+use faultline_fuzz::campaign::{self, Campaign, Part, Tally};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::UserScenario;
 use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row, Table};
+use faultline_fuzz::shard::{self, Head, Kept, Shard};
 use faultline_run_report::{Language, Metric, Owner, Step, Verdict};
 use faultline_scenario::{Fault, Scenario};
 use faultline_testkit::sample;
 use faultline_trial::Workers;
+use itertools::Itertools as _;
 
 use crate::explain::laws::{LawResult, check_on, checked};
 
@@ -109,6 +114,39 @@ fn one_more_limit_changes_the_faults_of_a_seed_only_by_making_them_longer() {
         }
         LawResult::Holds
     });
+}
+
+/// Every other service is large, so that its failed waits are unconfirmed.
+#[test]
+fn the_file_of_a_shard_keeps_all_that_its_runs_have_shown() {
+    let kinds = Mutex::new(BTreeSet::new());
+    check_on(sample(4, 1..=SERVICES), &[Settings::Any], |mut service| {
+        if dice(&service).is_multiple_of(2) {
+            service.multiply(&["rate", "records"], 200);
+        }
+        let service = asking(service, &["lost = 0", "write-outage = '< 2s'"]);
+        let own = UserScenario::new("", &service.text());
+        let campaign = Campaign { own: Some(own), ..Campaign::plain(Profile::All, 3) };
+
+        let blocks = Mutex::new(Vec::new());
+        let keep = |block| blocks.lock().unwrap().push(block);
+        campaign::run(&campaign, &Part::whole(1), &AtomicBool::new(false), |_| (), keep);
+        let blocks = blocks.into_inner().unwrap();
+
+        let tally = Tally::sum(&blocks);
+        let mut kinds = kinds.lock().unwrap();
+        kinds.extend(tally.found.iter().map(|_| "found"));
+        kinds.extend(tally.unconfirmed.iter().map(|_| "unconfirmed"));
+
+        let head = shard::line(&Head::of(campaign, Shard::WHOLE, String::new()));
+        let text = head + &blocks.iter().map(shard::line).join("");
+        let kept = Kept::<Campaign>::parse(&text).unwrap().unwrap();
+        if kept.is_complete() && Tally::sum(&kept.blocks) == tally {
+            return LawResult::Holds;
+        }
+        LawResult::Broken(service, format!("this shard is read as another: {text}"))
+    });
+    assert_eq!(kinds.into_inner().unwrap(), ["found", "unconfirmed"].into());
 }
 
 #[test]

@@ -106,8 +106,8 @@ impl Campaign {
         Some(Found::of(attempt(self, seed).failure?, seed))
     }
 
-    /// Shrinks the failing run with the lowest seed. `on_smaller` gets each scenario that is the
-    /// smallest so far.
+    /// Shrinks the run that [represents](Found::seed) a failure. `on_smaller` gets each scenario
+    /// that is the smallest so far.
     pub fn shrink(&self, found: &Found, on_smaller: &dyn Fn(&Scenario)) -> Shrunk {
         let oracle = |scenario: &Scenario, outcome: &RunOutcome| {
             self.failure_in(found.seed(), scenario, outcome)

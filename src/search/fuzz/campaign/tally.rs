@@ -172,17 +172,17 @@ impl Tally {
 }
 
 fn add_to(failures: &mut Vec<Found>, new: Found) {
-    match failures.iter_mut().find(|found| found.failure.signature == new.failure.signature) {
-        Some(found) => {
-            let seed = new.seed().min(found.seed());
-            if seed != found.seed() {
-                found.failure = new.failure;
-            }
-            found.confirmed = found.confirmed.or(new.confirmed).and(Some(seed));
-            found.seeds.extend(new.seeds);
-        }
-        None => failures.push(new),
+    let same = failures.iter_mut().find(|found| found.failure.signature == new.failure.signature);
+    let Some(found) = same else { return failures.push(new) };
+
+    let seed = new.seed().min(found.seed());
+    if seed != found.seed() {
+        found.failure = new.failure;
     }
+    if found.confirmed.is_some() || new.confirmed.is_some() {
+        found.confirmed = Some(seed);
+    }
+    found.seeds.extend(new.seeds);
 }
 
 /// A finished block of seeds, with the variations that followed from them.
