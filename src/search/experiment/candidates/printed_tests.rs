@@ -215,6 +215,7 @@ fn other_values(place: Place, key: &str) -> Vec<String> {
         "leader.replication.throttled.replicas" => "*",
         "message.timestamp.type" => "LogAppendTime",
         "share.auto.offset.reset" => "earliest",
+        "share.isolation.level" => "read_committed",
         _ => "",
     };
     if !word.is_empty() {
