@@ -39,7 +39,7 @@ pub fn service_of(settings: Settings, seed: u64) -> Service {
 }
 
 /// The services whose stage is spread over the racks, and whose groups can keep up with a high
-/// rate. The reader of the stage's output also sees aborted records, so it waits for no transaction.
+/// rate. The reader of the output also sees aborted records, so it waits for no transaction.
 pub fn seeds_of_quick_stages() -> impl Iterator<Item = u64> {
     (1..).filter(|seed| {
         let variant = service_of(Settings::Any, *seed).scenario().variants.remove(0);
