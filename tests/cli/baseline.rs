@@ -263,6 +263,24 @@ expect.'topic=t' = { write-outage = '< 20s' }
 ";
 
 #[test]
+fn a_limit_that_neither_file_can_check_is_not_called_broken_by_more_or_less() {
+    let slow = "# Its fault comes after its load.
+        duration = '100s'
+        topic = [{ name = 't', replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', rate = 20, records = 200, acks = 'all' },
+            { kind = 'consume', topic = 't', group = 'g', processing = '180ms' }]
+        fault = [{ at = '90s', do = 'crash', target = 'broker(1)', for = '2s' }]
+        expect.'group=g' = { processing-delay = '< 60s' }";
+    let quick = slow.replace("180ms", "100ms");
+
+    for (old, new) in [(slow, quick.as_str()), (quick.as_str(), slow)] {
+        let changes = changes(&compared(old, new).1);
+        assert!(changes.contains("fails-alike: processing-delay in g when own-faults"));
+        assert!(!changes.iter().any(|change| change.starts_with("broken")), "{changes:?}");
+    }
+}
+
+#[test]
 fn a_limit_that_can_no_longer_be_checked_is_not_better() {
     let blind = PAUSED.replace("'all'", "0");
     for (old, new, said) in [

@@ -206,12 +206,12 @@ fn kind_of(old: &Series<'_>, new: &Series<'_>, situation: &Situation) -> Option<
         };
     }
 
-    match shift(old, new) {
-        Some(Kind::Worse) if !is_kept => Some(Kind::BrokenWorse),
-        Some(Kind::Better) if !is_kept => Some(Kind::BrokenLess),
-        Some(Kind::Worse) if situation.shows_price() => Some(Kind::Price),
-        None if !is_kept => Some(Kind::FailsAlike),
-        shift => shift,
+    match (new.standing(), shift(old, new)) {
+        (Standing::Kept, Some(Kind::Worse)) if situation.shows_price() => Some(Kind::Price),
+        (Standing::Kept, shift) => shift,
+        (Standing::Broken, Some(Kind::Worse)) => Some(Kind::BrokenWorse),
+        (Standing::Broken, Some(_)) => Some(Kind::BrokenLess),
+        (Standing::Broken, None) | (Standing::Unchecked, _) => Some(Kind::FailsAlike),
     }
 }
 
