@@ -252,6 +252,13 @@ fn a_stage_also_fails_with_an_output_that_has_not_left_it() {
     assert!(answer["timeline"].to_string().contains("Power loss of broker 1"), "{answer}");
 
     assert!(red_rows(&THIN_STAGE.replace("45000", "10000").replace("60000", "10000")).is_empty());
+
+    // After a short pause, only the retry of the lost request would break the limit.
+    let backs_off = THIN_STAGE
+        .replace("'session.timeout.ms' = 45000", "'retry.backoff.ms' = 5000")
+        .replace("['power-loss', 'client-crash', 'pause']", "['pause'], clients-away = '1s'")
+        .replace("< 35s", "< 3s");
+    assert!(!red_rows(&backs_off).iter().any(|row| row.title.name == Incident::ClientFreeze));
 }
 
 #[test]

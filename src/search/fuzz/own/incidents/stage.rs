@@ -270,12 +270,16 @@ fn have_faults_begun(faults: &[Fault], outcome: &RunOutcome) -> bool {
 }
 
 fn is_met(aim: &Aim, faults: &[Fault], outcome: &RunOutcome) -> bool {
+    let mut in_time = outcome.faults.iter().filter(|fired| {
+        let Fault { latest, after, .. } = &faults[fired.index];
+        latest.is_some_and(|it| fired.at.since(Time::ZERO) < it + *after)
+    });
+
     match aim {
-        Aim::Danger(condition) => outcome.faults.iter().any(|fired| {
-            let Fault { when, latest, after, .. } = &faults[fired.index];
-            let is_in_time = latest.is_some_and(|it| fired.at.since(Time::ZERO) < it + *after);
-            matches!(when, When::Condition(own) if own == condition) && is_in_time
-        }),
+        Aim::Danger(condition) => in_time.any(
+            |fired| matches!(&faults[fired.index].when, When::Condition(own) if own == condition),
+        ),
+        Aim::UnsentOutput(_) => in_time.any(|fired| fired.index == 0),
         Aim::WriteInFlight => {
             let timeline = &outcome.timeline;
             let mut states = timeline.leaderships().iter();

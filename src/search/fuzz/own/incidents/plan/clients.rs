@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use faultline_config::{Acks, Commits, Stores};
 use faultline_scenario::{
-    CommitStyle, Danger, Expectation, Fault, FaultKind, ProcessAction, Role, Roll, Target, When,
-    Workload,
+    Action, CommitStyle, Danger, Expectation, Fault, FaultKind, NetworkAction, ProcessAction, Role,
+    Roll, Target, When, Workload,
 };
 use faultline_trial::limits::is_upper_limit;
 use faultline_verdict::Metric;
@@ -14,7 +14,7 @@ use itertools::Itertools as _;
 
 use super::schedule::{Preparation, Schedule, client, failure, lost_produce, restart};
 use super::{MOMENT, Planner};
-use crate::lengths::LENGTH_MAX;
+use crate::lengths::{LENGTH_MAX, Lengths};
 use crate::own::incidents::focus::Focus;
 
 /// The time for which a deployment takes each member away.
@@ -67,7 +67,8 @@ impl<'a> Planner<'a> {
         focus: &Focus,
     ) -> Vec<Schedule> {
         let mut schedules = vec![self.at_danger_of(client, schedule.clone(), focus)];
-        if self.is_unsent_output_dangerous(client) {
+        if self.is_unsent_output_dangerous(client) && !self.shows_retry(client, &schedule.faults[0])
+        {
             schedules.push(schedule.awaiting_unsent_output(client, focus));
         }
         schedules
@@ -90,6 +91,20 @@ impl<'a> Planner<'a> {
         readers.any(|reader| {
             !reader.reads_committed() && reader.membership().is_some_and(|it| is_limited(&it.group))
         })
+    }
+
+    /// Whether the retry of a lost request would add more than a tenth to a fault that the process
+    /// of a `stage` survives. The run would then judge that request, which is not tolerated.
+    fn shows_retry(&self, stage: &Workload, fault: &Fault) -> bool {
+        let is_survived = matches!(
+            fault.action,
+            Action::Process(ProcessAction::Pause) | Action::Network(NetworkAction::Isolate)
+        );
+
+        // The long and the short plan must have the same runs, so the short one decides.
+        let Lengths { servers, consumers, .. } = Lengths::without_standstill(self.variant);
+        let length = if fault.held_clients(self.variant).is_empty() { servers } else { consumers };
+        is_survived && stage.output().is_some_and(|it| it.config.retry_backoff * 10 > length)
     }
 
     /// The client itself fails, when it has a danger or else when a record has reached it.
@@ -237,12 +252,6 @@ impl<'a> Planner<'a> {
         }
 
         let restart = self.restart(member, &focus);
-        if member.transactional_id().is_none() {
-            let is_replicated = focus.replication_factor > 1;
-            let aimed = restart.clone().awaiting(focus.leader(), Danger::WaitingWrite, &focus);
-            return Some(if is_replicated { aimed } else { restart });
-        }
-
         Some(restart.awaiting(client(member), Danger::UncommittedWork, &focus))
     }
 

@@ -39,6 +39,8 @@ pub enum Preparation {
 pub enum Aim {
     /// A fault has this condition, which has to hold before its `latest` time.
     Danger(Condition),
+    /// The first fault meets an output of this member that is in no log and in no request.
+    UnsentOutput(String),
     /// A leader steps down while a write waits for its followers. A roll has many such moments, so
     /// no condition can wait for them.
     WriteInFlight,
@@ -72,7 +74,8 @@ impl Schedule {
         let is_lost = Condition::Fault { index: self.faults.len() + 1, ended: true };
         let loss = lost_produce(Direction::Request, stage, focus.start());
         let aimed = self.starting_when(is_lost, focus).with(loss);
-        Schedule { preparation: Some(Preparation::UnsentOutput), ..aimed }
+        let aim = Some(Aim::UnsentOutput(stage.name.clone()));
+        Schedule { aim, preparation: Some(Preparation::UnsentOutput), ..aimed }
     }
 
     fn starting_when(mut self, condition: Condition, focus: &Focus) -> Schedule {
