@@ -261,6 +261,19 @@ fn a_stage_also_fails_with_an_output_that_has_not_left_it() {
     assert!(!red_rows(&backs_off).iter().any(|row| row.title.name == Incident::ClientFreeze));
 }
 
+/// Its limit breaks only if a member of the stage asks the dead broker twice.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_outage_of_a_rack_finds_a_wait_that_needs_bad_luck() {
+    let text = include_str!("../../fixtures/cases/unlucky-stage.toml");
+    let mut table = Table::new(&parse("case", "", text).unwrap(), 0, 1).unwrap();
+    table.incidents = vec![Incident::Outage];
+    table.play_all(&Workers::new(1));
+
+    let seeds = Vec::from_iter(table.rows[0].cases.iter().map(|case| case.scenario.seed));
+    assert!(table.rows[0].breaks_expectation() && !seeds.contains(&1), "{seeds:?}");
+}
+
 #[test]
 fn a_state_that_nobody_shows_is_refused() {
     for (rest, target, state) in [

@@ -287,6 +287,9 @@ impl Table {
             Job::AsWritten => Some(vec![IncidentRun::as_written(&self.own)]),
             Job::OwnFaultsOnSlowLinks => IncidentRun::on_slow_links(&self.own).map(|run| vec![run]),
             Job::Calm(stage) => Some(stage.calm.clone()),
+            Job::Aimed(stage, aim) if title.name == Incident::Outage => {
+                stage.play_with_further_seeds(aim, &title.say(Language::English))
+            }
             Job::Aimed(stage, aim) => stage.play(aim, &title.say(Language::English)),
         };
         runs.map_or(vec![None], |runs| runs.into_iter().map(Some).collect())
