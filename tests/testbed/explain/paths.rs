@@ -265,3 +265,23 @@ fn the_output_of_a_dead_member_waits_for_its_stage_and_not_for_its_return() {
         assert!(!answer.to_string().contains("producer had crashed"), "{answer}");
     }
 }
+
+/// The group's coordinator loses power while its first member waits for its join.
+#[test]
+fn a_join_that_a_silent_coordinator_never_answers_waits_for_the_poll_interval() {
+    let text = "# A member continues soon.
+        duration = '400s'
+        cluster.config = { 'offsets.topic.num.partitions' = 1 }
+        topic = [{ name = 't', replicas = [[2, 3]] }]
+        workload = [{ kind = 'produce', topic = 't', rate = 1, acks = 'all' },
+            { kind = 'consume', topic = 't', group = 'g', client = 'librdkafka', start = '5s',
+                config = { 'auto.offset.reset' = 'earliest' } }]
+        fault = [{ at = '6s', do = 'power-loss', target = 'coordinator(g)' }]
+        expect.'*' = { processing-delay = '< 100s' }";
+    let scenario = parse("join", "", text).unwrap();
+    let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+    let answer = answer(&CheckedRun::of(&scenario, 0, &outcome), Language::English);
+
+    let answer = serde_json::to_value(answer).unwrap();
+    assert_eq!(answer["why"]["key"], "max.poll.interval.ms", "{answer}");
+}

@@ -294,9 +294,13 @@ impl ExplanationBuilder<'_, '_> {
 
     fn decide_rebalance(&mut self, members: &[Name], wait: Wait, now: Time) -> Option<Mode> {
         // A rebalance that continues long after its coordinator has moved has its own reason.
-        let lately = Period::before(now, ROUND_TRIP).within(wait.period)?;
+        let whole = wait.period;
+        let lately = Period::before(now, ROUND_TRIP).within(whole)?;
         let wait = Wait { awaited: Awaited::Coordinator, period: lately, ..wait };
         if let Some(mode) = self.decide_client_wait(wait, Needs::Isr, now) {
+            if mode == Mode::CoordinatorFoundLate {
+                self.note_timeout_of_join(wait.client, whole);
+            }
             return Some(mode);
         }
         if let Some(mode) = self.decide_rejection(wait, now) {
@@ -310,6 +314,21 @@ impl ExplanationBuilder<'_, '_> {
             self.blocker.wait = own;
         }
         Some(Mode::Rebalance)
+    }
+
+    /// A JoinGroup to a silent coordinator waits for longer than the rebalance timeout, and that
+    /// leaves no event. This names the setting if the `whole` wait of a member has lasted so long.
+    fn note_timeout_of_join(&mut self, member: Name, whole: Period) {
+        let Some(config) = self.run.workload(member).and_then(|it| it.consumer_config()) else {
+            return;
+        };
+
+        let deadline = config.join_deadline();
+        if deadline > config.max_poll_interval.max(config.request_timeout)
+            && whole.length() >= deadline
+        {
+            self.note_duration(Owner::Client(member), "max.poll.interval.ms");
+        }
     }
 
     /// Decides the wait of a record whose member is processing other records.

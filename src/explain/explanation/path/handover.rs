@@ -52,7 +52,8 @@ impl IndexedRun<'_> {
     }
 
     /// The member that has ended the wait of a record although it had lost the partition, if it had
-    /// got that partition by `now`. From then on, the record has waited for nobody else.
+    /// got that partition by `now`. From then on, the record has waited for nobody else. A share
+    /// group has no owners.
     pub(crate) fn former_owner(
         &self,
         group: Name,
@@ -62,7 +63,10 @@ impl IndexedRun<'_> {
     ) -> Option<Name> {
         let end = &self.trace[wait.until];
         let is_processing = matches!(end.what, TraceKind::Processed { .. });
-        if !is_processing || self.owner(group, partition, end.at) == Some(end.machine) {
+        if !is_processing
+            || self.is_share_group(group)
+            || self.owner(group, partition, end.at) == Some(end.machine)
+        {
             return None;
         }
 
