@@ -265,16 +265,26 @@ impl Walk<'_, '_> {
         Some((since.unwrap_or(began), Release::Fault(index)))
     }
 
-    /// A client that had other brokers to ask has waited for a fault only since its last timeout.
-    /// One after which it has turned to the same broker again has released nothing.
+    /// A client that had other brokers to ask has waited for a fault only since its last timeout,
+    /// or since it got its partition. A timeout after which it has turned to the same broker again
+    /// has released nothing.
     fn last_choice_of_broker(&self, seen: Seen, mut period: Period) -> Option<Time> {
         if !is_up_to_client(seen.cause()) {
             return None;
         }
+        let gained_at = self.gain_of_waiting_member(seen, period.until);
+
         if let Some(wait) = seen.blocker.wait.filter(|wait| wait.broker.is_some()) {
             period.until = wait.period.from.clamp(period.from, period.until);
         }
-        Some(self.run.trace[self.last_client_timer(seen, period)?].at)
+        let timer = self.last_client_timer(seen, period);
+        timer.map(|at| self.run.trace[at].at).max(gained_at.filter(|at| *at > period.from))
+    }
+
+    /// The time at which a member has got the partition that it waits in.
+    fn gain_of_waiting_member(&self, seen: Seen, now: Time) -> Option<Time> {
+        let wait = seen.blocker.wait?;
+        self.run.last_gain(self.run.group_of(wait.client)?, wait.partition?, wait.client, now)
     }
 
     fn end_of_client_timer(&self, seen: Seen) -> Option<(Time, Release)> {
