@@ -118,8 +118,6 @@ impl Stage {
         clause: &str,
     ) -> Option<Vec<IncidentRun>> {
         let mut runs = self.play(planned, clause)?;
-        let schedule = if runs.len() == 1 { &planned.short } else { &planned.long };
-
         for nth in 1..=FURTHER_SEEDS {
             let has_passed = runs.iter().all(|run| run.trial.status() == Status::Passed);
             if !has_passed || !runs.iter().any(IncidentRun::has_close_wait) {
@@ -128,9 +126,12 @@ impl Stage {
 
             let mut other = self.clone();
             other.setup.base.seed = self.setup.base.seed.wrapping_add(nth * SEED_STEP);
-            let (run, _) = other.run(schedule, clause)?;
-            if run.is_complete {
-                runs.push(IncidentRun { aim: None, ..run });
+
+            // The faults were aimed by the first seed, so a miss here takes nothing from its row.
+            for run in other.play(planned, clause)? {
+                if run.is_complete || run.trial.status() != Status::Passed {
+                    runs.push(IncidentRun { aim: None, ..run });
+                }
             }
         }
         Some(runs)
