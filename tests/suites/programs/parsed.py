@@ -3,7 +3,8 @@ import json
 
 from kafka import KafkaConsumer, KafkaProducer
 
-producer = KafkaProducer(acks="all", linger_ms=5)
+# With idempotence, the failed batch can also end the program, which then repeats that order.
+producer = KafkaProducer(acks="all", linger_ms=5, enable_idempotence=False)
 consumer = KafkaConsumer("orders", group_id="parsed", auto_offset_reset="earliest", enable_auto_commit=False)
 for topic in ["checked", "unchecked"]:
     producer.partitions_for(topic)
