@@ -256,7 +256,8 @@ fn a_producers_timeout_is_no_fix_for_failing_commits() {
         case.spare_topic();
         case.producer("t", 60).with("rate = 2");
         case.member("t").with(&format!("commit = '{commit}'\nclient = '{library}'"));
-        if case.alternate(&[false, true]) {
+        let has_java_group = case.alternate(&[false, true]);
+        if has_java_group {
             case.other_group();
         }
         case.fault("power-loss", "broker(1)", 9..50);
@@ -264,7 +265,10 @@ fn a_producers_timeout_is_no_fix_for_failing_commits() {
 
         let played = play(&case.text).investigated();
         played.assert(played.experiment().harm == Harm::CommitOutage);
-        played.assert(!played.recommends("request.timeout.ms="));
+        played.assert(!played.answer().contains("producers of t"));
+
+        // For a Java consumer, that key also bounds a commit.
+        played.assert(has_java_group || !played.recommends("request.timeout.ms="));
     }
 }
 
