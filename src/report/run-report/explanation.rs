@@ -29,6 +29,9 @@ pub(crate) struct Worded<'a> {
 /// Why loses the middle of its facts if they take more columns than about three lines have.
 const FACTS_COLUMNS_MAX: usize = 230;
 
+/// A wait that fits more often into the deciding step is only its last attempt, and no evidence.
+const ATTEMPTS_MAX: u64 = 20;
+
 /// The time of a statement in nanoseconds, if it is about one moment.
 fn moment(statement: &Statement) -> Option<u64> {
     match statement.fact {
@@ -228,6 +231,11 @@ impl<'a> Worded<'a> {
         let causes = explanation.with_role(Role::Cause).filter(|cause| match cause.fact {
             Fact::Ruled { .. } => false,
             Fact::Setting { ref text, .. } if Some(text) == deciding.as_ref() => false,
+            Fact::Waited { total_ms, .. }
+                if decider.is_some_and(|it| total_ms * ATTEMPTS_MAX < it.length_ms) =>
+            {
+                false
+            }
             Fact::HotKey { .. }
             | Fact::UnevenAssignment { .. }
             | Fact::Needed { .. }

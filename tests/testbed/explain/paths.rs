@@ -11,6 +11,7 @@ use faultline_runner::run::{RunOptions, run_one};
 use faultline_scenario::{Scenario, Variant, Workload, parse, with_overrides};
 use faultline_testkit::sample;
 use itertools::Itertools as _;
+use regex::Regex;
 use serde_json::Value;
 
 use super::laws::service_of;
@@ -127,6 +128,13 @@ impl Wait {
         steps.filter(|step| is_wanted(step)).map(|step| step["ms"].as_u64().unwrap()).sum()
     }
 
+    /// Whether a wait of milliseconds is the evidence for a step of half a minute.
+    fn quotes_a_moment(&self) -> bool {
+        let moment = Regex::new(r"waited [0-9]+ ms").unwrap();
+        self.answer["why"]["ms"].as_u64() >= Some(30_000)
+            && moment.is_match(self.answer["cause"].as_str().unwrap())
+    }
+
     fn is_explained(&self) -> bool {
         self.steps_ms(|step| step["text"] == "Not explained") * 10 <= self.ms
     }
@@ -228,6 +236,7 @@ fn assert_paths_hold(seeds: Vec<u64>, wait_of: fn(u64) -> Option<Wait>) {
 
     for wait in &waits {
         assert_eq!(wait.steps_ms(|_| true), wait.ms, "{}", wait.text);
+        assert!(!wait.quotes_a_moment(), "{}\n{}", wait.answer["cause"], wait.text);
     }
     assert_share(&waits, "a tenth at most is not explained", 95, |wait| Some(wait.is_explained()));
     assert_share(&waits, "Why names a timeout that decided", 90, Wait::names_one_that_decided);
@@ -266,22 +275,34 @@ fn the_output_of_a_dead_member_waits_for_its_stage_and_not_for_its_return() {
     }
 }
 
-/// The group's coordinator loses power while its first member waits for its join.
-#[test]
-fn a_join_that_a_silent_coordinator_never_answers_waits_for_the_poll_interval() {
-    let text = "# A member continues soon.
+/// The key that Why names if a group's coordinator has a fault with these `keys`.
+fn key_after_coordinator_fails(keys: &str) -> Value {
+    let text = format!(
+        "# A member continues soon.
         duration = '400s'
-        cluster.config = { 'offsets.topic.num.partitions' = 1 }
-        topic = [{ name = 't', replicas = [[2, 3]] }]
-        workload = [{ kind = 'produce', topic = 't', rate = 1, acks = 'all' },
-            { kind = 'consume', topic = 't', group = 'g', client = 'librdkafka', start = '5s',
-                config = { 'auto.offset.reset' = 'earliest' } }]
-        fault = [{ at = '6s', do = 'power-loss', target = 'coordinator(g)' }]
-        expect.'*' = { processing-delay = '< 100s' }";
-    let scenario = parse("join", "", text).unwrap();
+        cluster.config = {{ 'offsets.topic.num.partitions' = 1 }}
+        topic = [{{ name = 't', replicas = [[2, 3]] }}]
+        workload = [{{ kind = 'produce', topic = 't', rate = 1, acks = 'all' }},
+            {{ kind = 'consume', topic = 't', group = 'g', client = 'librdkafka', start = '5s',
+                config = {{ 'auto.offset.reset' = 'earliest' }} }}]
+        fault = [{{ target = 'coordinator(g)', {keys} }}]
+        expect.'*' = {{ processing-delay = '< 5s' }}"
+    );
+    let scenario = parse("join", "", &text).unwrap();
     let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
     let answer = answer(&CheckedRun::of(&scenario, 0, &outcome), Language::English);
 
-    let answer = serde_json::to_value(answer).unwrap();
-    assert_eq!(answer["why"]["key"], "max.poll.interval.ms", "{answer}");
+    let mut answer = serde_json::to_value(answer).unwrap();
+    assert_eq!(answer["metric"], "processing-delay", "{answer}");
+    answer["why"]["key"].take()
+}
+
+#[test]
+fn only_a_join_that_is_never_answered_waits_for_the_poll_interval() {
+    const KEY: &str = "max.poll.interval.ms";
+    assert_eq!(key_after_coordinator_fails("at = '6s', do = 'power-loss'"), KEY);
+
+    // The coordinator responds before that timeout, or has failed before the join was sent.
+    assert_ne!(key_after_coordinator_fails("at = '6s', do = 'pause', for = '200s'"), KEY);
+    assert_ne!(key_after_coordinator_fails("at = '4s', do = 'power-loss'"), KEY);
 }

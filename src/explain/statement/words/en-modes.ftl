@@ -429,7 +429,7 @@ mode-no-coordinator = no coordinator
 mode-coordinator-found-late = coordinator found late
     .rule = The coordinator was working again, but clients and other brokers find it only after a timeout or a backoff.
     .of-fault = The coordinator was working again, but the client kept waiting for its predecessor.
-    .fix = Shorten the client's request timeout. In a transaction, that client is the producer.
+    .fix = Shorten the request timeout of the client that waited. A stage has both a consumer and a producer.
 
 mode-record-blocks-partition = a record blocks its partition
     .seen = {$processing-failed-machine} could not process offset {$processing-failed-offset} of

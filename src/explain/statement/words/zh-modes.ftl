@@ -350,7 +350,7 @@ mode-no-coordinator = 没有协调器
 mode-coordinator-found-late = 发现协调器太晚
     .rule = 协调器已经恢复工作，但客户端和其他 Broker 要等超时或退避结束之后才会发现它。
     .of-fault = 协调器已经恢复工作，但客户端一直在等它的前任。
-    .fix = 缩短客户端的请求超时。在事务中，这个客户端是生产者。
+    .fix = 缩短发生等待的那个客户端的请求超时。一个处理阶段既有消费者，也有生产者。
 
 mode-record-blocks-partition = 一条消息阻塞分区
     .seen = {$processing-failed-machine} 无法处理 {$processing-failed-partition} 的 offset {$processing-failed-offset}，也没有越过它。
