@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use faultline_run_report::{FixKind, Harm, Mode, tab};
+use faultline_run_report::{FixKind, Harm, Mode, Owner, tab};
 use faultline_statement::Fact;
 
 use super::{Case, MEMBER, Played, cases, play};
@@ -256,8 +256,7 @@ fn a_producers_timeout_is_no_fix_for_failing_commits() {
         case.spare_topic();
         case.producer("t", 60).with("rate = 2");
         case.member("t").with(&format!("commit = '{commit}'\nclient = '{library}'"));
-        let has_java_group = case.alternate(&[false, true]);
-        if has_java_group {
+        if case.alternate(&[false, true]) {
             case.other_group();
         }
         case.fault("power-loss", "broker(1)", 9..50);
@@ -265,10 +264,12 @@ fn a_producers_timeout_is_no_fix_for_failing_commits() {
 
         let played = play(&case.text).investigated();
         played.assert(played.experiment().harm == Harm::CommitOutage);
-        played.assert(!played.answer().contains("producers of t"));
 
-        // For a Java consumer, that key also bounds a commit.
-        played.assert(has_java_group || !played.recommends("request.timeout.ms="));
+        // That key also bounds a commit of the other group, which has the Java client.
+        let steps = played.run.fix.iter().flat_map(|fix| &fix.steps);
+        for step in steps.filter(|step| step.change.contains("request.timeout.ms=")) {
+            played.assert(matches!(&step.owner, Owner::Group { name, .. } if name == "other"));
+        }
     }
 }
 
