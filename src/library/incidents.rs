@@ -30,7 +30,7 @@ pub struct IncidentRow {
 }
 
 /// Plays the scenario and all its named incidents on all cores, and checks them by its
-/// expectations. That is about sixty runs, and a large load gets a small copy.
+/// expectations. That is sixty runs or more, and a large load gets a small copy.
 ///
 /// # Errors
 /// If the scenario expects nothing, or if it has a mirror or a program of your own.

@@ -266,12 +266,17 @@ fn a_stage_also_fails_with_an_output_that_has_not_left_it() {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_outage_of_a_rack_finds_a_wait_that_needs_bad_luck() {
     let text = include_str!("../../fixtures/cases/unlucky-stage.toml");
-    let mut table = Table::new(&parse("case", "", text).unwrap(), 0, 1).unwrap();
-    table.incidents = vec![Incident::Outage];
-    table.play_all(&Workers::new(1));
+    let scenario = parse("case", "", text).unwrap();
+    let is_red = |&seed: &u64| {
+        let mut table = Table::new(&scenario, 0, seed).unwrap();
+        table.incidents = vec![Incident::Outage];
+        table.play_all(&Workers::new(1));
+        table.rows[0].breaks_expectation()
+    };
 
-    let seeds = Vec::from_iter(table.rows[0].cases.iter().map(|case| case.scenario.seed));
-    assert!(table.rows[0].breaks_expectation() && !seeds.contains(&1), "{seeds:?}");
+    let seeds = sample(1, 1..=10);
+    let results = Workers::new(faultline_runner::pool::cores()).map(&seeds, is_red);
+    assert!(results.iter().all(|is_red| *is_red), "{results:?}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The incidents find what dearer searches find: whole trials, random moments, and `explore`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -7,13 +8,14 @@ use faultline_explore::{Options, Outcome, Space};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::incidents::{Incident, Table};
 use faultline_run_report::{CheckedRun, Metric, View};
-use faultline_scenario::parse;
+use faultline_runner::run::{RunOptions, run_one};
+use faultline_scenario::{Scenario, parse, with_overrides};
 use faultline_testkit::sample;
 use faultline_trial::Workers;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::explain::laws::{LawResult, check_on, checked, seeds_of_quick_stages, service_of};
+use crate::explain::laws::{LawResult, check_on, seeds_of_quick_stages, service_of};
 use crate::search::explore::pool;
 use crate::search::search_laws::table_until;
 
@@ -55,43 +57,58 @@ fn a_shortened_trial_has_the_verdict_of_the_whole_one() {
     });
 }
 
-/// The runs of a service in which one of its racks loses power, at 20 random moments from 5 s on.
-fn struck_by_chance(service: &Service, latest_ms: u64, seed: u64) -> Vec<CheckedRun> {
-    let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
-    let mut runs = Vec::new();
-    for rack in ["a", "b", "c"].into_iter().cycle().take(20) {
-        let mut struck = service.clone();
-        struck.duration = Duration::from_secs(90);
-        struck.tolerate += &format!(
-            "\n[[fault]]\nat = '{}ms'\ndo = 'power-loss'\ntarget = 'rack({rack})'\nfor = '45s'",
-            random.random_range(5_000..latest_ms)
-        );
-        runs.push(checked(&struck));
-    }
-    runs
+/// Reads the file of a service, perhaps with other settings.
+type Read = fn(&Service) -> Scenario;
+
+/// The power loss of a rack, which begins at a random moment from 5 s on.
+struct Outage {
+    latest_ms: u64,
+    length_s: u64,
 }
 
-/// Gives a service the hardest limit for one `group`, or for all: the one that the worst of some
-/// `runs` breaks by just a tenth. Returns `None` if they have no such wait.
-fn passes_hardest_limit(
-    mut service: Service,
-    runs: &[CheckedRun],
-    group: Option<&str>,
-    metric: Metric,
-) -> Option<bool> {
-    let (view, key) = match group {
-        Some(name) => (View::Group(name.into()), format!("group={name}")),
-        None => (View::SOURCE, "*".to_owned()),
-    };
-    let longest = runs.iter().filter_map(|run| run.metrics.get_in(view, metric)).max()?;
-    service.expect = format!("'{key}' = {{ {} = '< {}ms' }}", metric.name(), longest * 10 / 11);
+/// The waits of one `group`, or of all, in 20 outages. The longest comes first.
+fn waits_by_chance(
+    (service, read): (&Service, Read),
+    (group, metric): (Option<&str>, Metric),
+    Outage { latest_ms, length_s }: Outage,
+    seed: u64,
+) -> Vec<u64> {
+    let view = group.map_or(View::SOURCE, |name| View::Group(name.into()));
+    let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let mut waits = Vec::new();
+    for rack in ["a", "b", "c"].into_iter().cycle().take(20) {
+        let mut struck = service.clone();
+        struck.duration = Duration::from_secs(length_s + 45);
+        struck.tolerate += &format!(
+            "\n[[fault]]\nat = '{}ms'\ndo = 'power-loss'\ntarget = 'rack({rack})'\n\
+             for = '{length_s}s'",
+            random.random_range(5_000..latest_ms)
+        );
 
-    let table = table_until(&service.scenario(), |row| row.breaks_expectation());
+        let scenario = read(&struck);
+        let outcome = run_one(&scenario, 0, scenario.seed, RunOptions::default());
+        waits.extend(CheckedRun::with_metrics(&scenario, 0, &outcome).metrics.get_in(view, metric));
+    }
+    waits.sort_unstable_by_key(|wait| Reverse(*wait));
+    waits
+}
+
+/// Whether the table of a service passes with the limit that a wait breaks by just a tenth.
+fn passes_below(
+    (service, read): (&Service, Read),
+    (group, metric): (Option<&str>, Metric),
+    wait_ms: u64,
+) -> bool {
+    let key = group.map_or("*".to_owned(), |name| format!("group={name}"));
+    let mut service = service.clone();
+    service.expect = format!("'{key}' = {{ {} = '< {}ms' }}", metric.name(), wait_ms * 10 / 11);
+
+    let table = table_until(&read(&service), |row| row.breaks_expectation());
     let has_passed = !table.rows.iter().any(|row| row.breaks_expectation());
     if has_passed {
         println!("this service passes:\n{}", service.text());
     }
-    Some(has_passed)
+    has_passed
 }
 
 #[track_caller]
@@ -109,8 +126,43 @@ fn a_limit_that_a_rack_breaks_at_a_random_moment_makes_the_table_red() {
     assert_nearly_all_are_red(&sample(1, 1..=20), |&seed| {
         let service = in_danger(service_of(Settings::Any, seed));
         let metric = [Metric::WriteOutage, Metric::ProcessingDelay][seed as usize % 2];
-        let runs = struck_by_chance(&service, 30_000, seed);
-        passes_hardest_limit(service, &runs, None, metric)
+        let outage = Outage { latest_ms: 30_000, length_s: 45 };
+        let waits = waits_by_chance((&service, Service::scenario), (None, metric), outage, seed);
+        Some(passes_below((&service, Service::scenario), (None, metric), *waits.first()?))
+    });
+}
+
+/// A service whose sessions and transactions are short, as a list of settings makes them. Its
+/// producers have no rack, so its waits depend on which brokers its clients happen to ask.
+fn with_short_sessions(service: &Service) -> Scenario {
+    let mut file = (service.text(), service.scenario());
+    for setting in [
+        "session.timeout.ms=12000",
+        "transaction.timeout.ms=12000",
+        "group.consumer.min.session.timeout.ms=10000 and group.consumer.session.timeout.ms=12000",
+    ] {
+        // A setting that none of its clients has is refused.
+        file = with_overrides(&file.1, &file.0, &[setting.to_owned()]).unwrap_or(file);
+    }
+
+    let mut scenario = file.1;
+    let variant = &mut scenario.variants[0];
+    for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
+        variant.cluster.client_racks.remove(&producer.name);
+    }
+    scenario
+}
+
+/// No sample shows all luck, so this limit is one that three of the twenty moments break.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_limit_that_bad_luck_breaks_again_and_again_makes_the_table_red() {
+    assert_nearly_all_are_red(&sample(1, 1..=40), |&seed| {
+        let service = in_danger(service_of(Settings::Textbook, seed));
+        let limit = (Some("billing"), Metric::ProcessingDelay);
+        let outage = Outage { latest_ms: 30_000, length_s: 100 };
+        let waits = waits_by_chance((&service, with_short_sessions), limit, outage, seed);
+        Some(passes_below((&service, with_short_sessions), limit, *waits.get(2)?))
     });
 }
 
@@ -127,8 +179,10 @@ fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
         busy.multiply(&["records"], 4);
         busy.faults.clear();
         busy.tolerate = endless.tolerate.clone();
-        let runs = struck_by_chance(&busy, 7_000, seed);
-        passes_hardest_limit(endless, &runs, Some("billing"), Metric::ProcessingDelay)
+        let limit = (Some("billing"), Metric::ProcessingDelay);
+        let outage = Outage { latest_ms: 7_000, length_s: 45 };
+        let waits = waits_by_chance((&busy, Service::scenario), limit, outage, seed);
+        Some(passes_below((&endless, Service::scenario), limit, *waits.first()?))
     });
 }
 

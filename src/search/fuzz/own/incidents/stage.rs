@@ -26,9 +26,9 @@ use crate::own::tested::Tested;
 /// default of five minutes can end at any moment after a return, and this takes an early one.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A close run is repeated with so many other seeds. A harm that one seed in four shows in each of
-/// three racks then stays hidden in one table of thirty.
-const FURTHER_SEEDS: u64 = 3;
+/// A close run is repeated with so many other seeds. A harm that one seed in three shows in a single
+/// rack then stays hidden in one table of twenty-five.
+const FURTHER_SEEDS: u64 = 7;
 
 /// Those seeds are this far apart, because the next table takes the next seed.
 const SEED_STEP: u64 = 1_000;
@@ -128,7 +128,7 @@ impl Stage {
             other.setup.base.seed = self.setup.base.seed.wrapping_add(nth * SEED_STEP);
 
             // The faults were aimed by the first seed, so a miss here takes nothing from its row.
-            for run in other.play(planned, clause)? {
+            for run in other.play(planned, clause).into_iter().flatten() {
                 if run.is_complete || run.trial.status() != Status::Passed {
                     runs.push(IncidentRun { aim: None, ..run });
                 }
