@@ -78,7 +78,7 @@ pub struct Position {
     later: Vec<(u64, Option<u64>)>,
     /// The records that the fault took from the memory of each broker.
     pub wiped: BTreeMap<BrokerId, BTreeSet<u64>>,
-    /// See [`lost_acks`]. It is empty unless the handle's fault drops messages.
+    /// See `lost_acks` in this module. It is empty unless the handle's fault drops messages.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_acks: Vec<(u64, Vec<Passage>)>,
 }
