@@ -13,6 +13,7 @@
 
 mod drawn;
 mod focus;
+mod further;
 mod paired;
 mod plan;
 mod row;
@@ -186,6 +187,15 @@ impl Table {
         self.longest_faults().not_outlasted(&self.stages[0].setup.base.variants[0])
     }
 
+    /// Whether the outage has passed with a wait that rare bad luck could push beyond its limit.
+    pub fn has_close_pass(&self) -> bool {
+        self.rows.iter().zip(&self.runs).any(|(row, runs)| {
+            row.title.name == Incident::Outage
+                && row.result == IncidentResult::Passed
+                && runs.iter().any(further::has_close_wait)
+        })
+    }
+
     /// The longest load of any run, if the file's own is shorter.
     pub fn extended_to(&self) -> Option<Duration> {
         let longest = self.searched().map(load::end_of_load).max();
@@ -218,17 +228,31 @@ impl Table {
         let waiting = planned.iter().map(|(title, jobs)| (*title, vec![Vec::new(); jobs.len()]));
         let progress = Progress { table: self.clone(), waiting: waiting.collect(), is_over: false };
         let progress = Mutex::new(progress);
-        workers.run(jobs.len(), &|index| {
-            if lock(&progress).is_over {
-                return;
-            }
-            let (row, number, title, job) = jobs[index];
-            let runs = self.run(job, title);
 
+        // The row of an outage is known only after its further runs, which need all the others.
+        let is_outage = |title: Title| title.name == Incident::Outage;
+        for batch in jobs.chunk_by(|one, next| is_outage(one.2) == is_outage(next.2)) {
+            workers.run(batch.len(), &|index| {
+                if lock(&progress).is_over {
+                    return;
+                }
+                let (row, number, title, job) = batch[index];
+                let runs = self.run(job, title);
+
+                let mut progress = lock(&progress);
+                progress.waiting[row].1[number] = runs;
+                if !is_outage(title) {
+                    progress.finish_rows(on_row);
+                }
+            });
+
+            let (row, _, title, _) = batch[0];
             let mut progress = lock(&progress);
-            progress.waiting[row].1[number] = runs;
-            progress.finish_rows(on_row);
-        });
+            if is_outage(title) && !progress.is_over {
+                add_further_runs(&planned[row].1, &mut progress.waiting[row].1, title, workers);
+                progress.finish_rows(on_row);
+            }
+        }
 
         let table = lock(&progress).table.clone();
         *self = table;
@@ -287,9 +311,6 @@ impl Table {
             Job::AsWritten => Some(vec![IncidentRun::as_written(&self.own)]),
             Job::OwnFaultsOnSlowLinks => IncidentRun::on_slow_links(&self.own).map(|run| vec![run]),
             Job::Calm(stage) => Some(stage.calm.clone()),
-            Job::Aimed(stage, aim) if title.name == Incident::Outage => {
-                stage.play_with_further_seeds(aim, &title.say(Language::English))
-            }
             Job::Aimed(stage, aim) => stage.play(aim, &title.say(Language::English)),
         };
         runs.map_or(vec![None], |runs| runs.into_iter().map(Some).collect())
@@ -395,6 +416,25 @@ fn has_incidents(variant: &Variant) -> bool {
     variant.mirror.is_none()
         && !variant.has_commands()
         && variant.topics.iter().any(|topic| is_used(&topic.name))
+}
+
+/// Adds the [further runs](further) of a row to the `results` of its last job.
+fn add_further_runs(
+    jobs: &[Job<'_>],
+    results: &mut [Vec<Option<IncidentRun>>],
+    title: Title,
+    workers: &Workers,
+) {
+    let mut row = Vec::new();
+    for (job, runs) in jobs.iter().zip(&*results) {
+        if let Job::Aimed(stage, planned) = job {
+            let runs = runs.iter().flatten().cloned().collect();
+            row.push(further::Played { stage, planned, runs });
+        }
+    }
+
+    let runs = further::runs(&row, &title.say(Language::English), workers);
+    results.last_mut().expect("the row has a job").extend(runs.into_iter().map(Some));
 }
 
 /// Collects the runs, which end in any order, into rows.

@@ -9,8 +9,8 @@ use faultline_scenario::{
 };
 use faultline_timeline::Timeline;
 use faultline_timeline::logs::{Change, holders};
-use faultline_trial::{Changes, Effort, NotApplicable, Status, Trial, Trials, with_slow_links};
-use faultline_verdict::{Check, Metric, Obstacle};
+use faultline_trial::{Changes, Effort, NotApplicable, Trial, Trials, with_slow_links};
+use faultline_verdict::{Check, Obstacle};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
@@ -25,13 +25,6 @@ use crate::own::tested::Tested;
 /// In the incidents, a controller looks this often for preferred leaders that are back. Kafka's
 /// default of five minutes can end at any moment after a return, and this takes an early one.
 const REBALANCE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A close run is repeated with so many other seeds. A harm that one seed in three shows in a single
-/// rack then stays hidden in one table of twenty-five.
-const FURTHER_SEEDS: u64 = 7;
-
-/// Those seeds are this far apart, because the next table takes the next seed.
-const SEED_STEP: u64 = 1_000;
 
 /// A variant under one of the [`Conditions`], on which all incidents are played.
 #[derive(Clone, Debug)]
@@ -106,35 +99,6 @@ impl Stage {
     /// Returns `None` if the cluster cannot have the faults.
     pub fn play(&self, planned: &Planned, clause: &str) -> Option<Vec<IncidentRun>> {
         self.prolonged(self.run(&planned.short, clause)?, planned, clause)
-    }
-
-    /// As [`Stage::play`], and then with other seeds while a wait stays close to its limit.
-    ///
-    /// A client that has lost a broker asks another one by chance, which may be the same or another
-    /// silent one. No condition can wait for that, and it costs a whole timeout each time.
-    pub fn play_with_further_seeds(
-        &self,
-        planned: &Planned,
-        clause: &str,
-    ) -> Option<Vec<IncidentRun>> {
-        let mut runs = self.play(planned, clause)?;
-        for nth in 1..=FURTHER_SEEDS {
-            let has_passed = runs.iter().all(|run| run.trial.status() == Status::Passed);
-            if !has_passed || !runs.iter().any(IncidentRun::has_close_wait) {
-                break;
-            }
-
-            let mut other = self.clone();
-            other.setup.base.seed = self.setup.base.seed.wrapping_add(nth * SEED_STEP);
-
-            // The faults were aimed by the first seed, so a miss here takes nothing from its row.
-            for run in other.play(planned, clause).into_iter().flatten() {
-                if run.is_complete || run.trial.status() != Status::Passed {
-                    runs.push(IncidentRun { aim: None, ..run });
-                }
-            }
-        }
-        Some(runs)
     }
 
     /// The one of the two schedules with which [`Stage::play`] ends. On slow links, no wait counts.
@@ -255,22 +219,6 @@ impl IncidentRun {
 
         let (trial, outcome) = Trials::AT_FULL_SIZE.play(&slow, changes)?;
         Some(IncidentRun { is_optional: true, ..IncidentRun::of(trial, &outcome) })
-    }
-
-    /// Whether two more timeouts of a request would break one of its limits on a wait.
-    fn has_close_wait(&self) -> bool {
-        let clients = &self.trial.scenario().variants[0].workloads;
-        let of_writers =
-            clients.iter().filter_map(|it| Some(it.writer_config()?.produce_deadline()));
-        let of_readers =
-            clients.iter().filter_map(|it| Some(it.consumer_config()?.request_timeout));
-        let Some(timeout) = of_writers.chain(of_readers).max() else { return false };
-
-        self.trial.report().conclusion.expectations.iter().any(|limit| {
-            let unlucky = limit.measured.map(|ms| ms + 2 * timeout.as_millis() as u64);
-            limit.metric.is_some_and(Metric::is_time)
-                && unlucky.is_some_and(|ms| !limit.compare.holds(ms, limit.value))
-        })
     }
 
     /// It is complete if every fault has taken effect, and not all of them came after the work.

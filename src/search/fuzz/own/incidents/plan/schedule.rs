@@ -89,6 +89,19 @@ impl Schedule {
         Schedule { ends_at, aim: Some(Aim::Danger(condition)), ..self }
     }
 
+    /// The same schedule, in which all that has a time comes later.
+    pub fn later_by(&self, time: Duration) -> Schedule {
+        let mut later = Schedule { ends_at: self.ends_at + time, ..self.clone() };
+        for fault in &mut later.faults {
+            if let When::At(at) = &mut fault.when {
+                *at += time;
+            }
+            fault.not_before = fault.not_before.map(|(from, until)| (from + time, until + time));
+            fault.latest = fault.latest.map(|latest| latest + time);
+        }
+        later
+    }
+
     /// Adds a fault that brings its danger about.
     pub(super) fn with(mut self, fault: Fault) -> Schedule {
         self.faults.push(fault);

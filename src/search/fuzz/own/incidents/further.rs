@@ -1,0 +1,83 @@
+//! Repeats the runs of an outage whose waits have passed, but not by much.
+//!
+//! A client that has lost a broker asks another one by chance, which may be silent too. That costs
+//! a whole timeout each time, and no condition can wait for it. It depends on the seed, and on the
+//! connections that the client has at that moment, so each repetition changes both.
+
+use std::time::Duration;
+
+use faultline_trial::{Status, Workers};
+use faultline_verdict::Metric;
+
+use super::plan::Planned;
+use super::stage::{IncidentRun, Stage};
+
+/// A harm that one run in three shows in a single rack then stays hidden in one table of 25. Rarer
+/// harm often does, so the answer [says that a wait was close](super::Table::has_close_pass).
+const REPETITIONS: u32 = 7;
+
+/// The next table takes the next seed, so the seeds of the repetitions are this far apart.
+const SEED_STEP: u64 = 1_000;
+
+/// Each repetition begins so much later than the last. It is no multiple of a usual interval.
+const TIME_STEP: Duration = Duration::from_millis(2_900);
+
+/// A schedule with the runs that it has had.
+pub(super) struct Played<'a> {
+    pub stage: &'a Stage,
+    pub planned: &'a Planned,
+    pub runs: Vec<IncidentRun>,
+}
+
+/// The further runs of a row. They end with the first repetition in which one fails.
+pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<IncidentRun> {
+    if !row.iter().flat_map(|played| &played.runs).all(has_passed) {
+        return Vec::new();
+    }
+
+    let close = Vec::from_iter(row.iter().filter(|it| it.runs.iter().any(has_close_wait)));
+    let mut further = Vec::new();
+    for nth in 1..=REPETITIONS {
+        further.extend(workers.map(&close, |played| repeat(played, nth, clause)).concat());
+        if !further.iter().all(has_passed) {
+            break;
+        }
+    }
+    further
+}
+
+fn repeat(
+    Played { stage, planned, runs }: &Played<'_>,
+    nth: u32,
+    clause: &str,
+) -> Vec<IncidentRun> {
+    let mut stage = Stage::clone(stage);
+    stage.setup.base.seed = stage.setup.base.seed.wrapping_add(u64::from(nth) * SEED_STEP);
+
+    // If the first seed has needed the long schedule too, the short one would only cost time.
+    let first = if runs.len() == 1 { &planned.short } else { &planned.long };
+    let [short, long] = [first, &planned.long].map(|schedule| schedule.later_by(TIME_STEP * nth));
+
+    // The faults were aimed by the first seed, so a miss here takes nothing from its row.
+    let runs = stage.play(&Planned { short, long }, clause).into_iter().flatten();
+    let telling = runs.filter(|run| run.is_complete || !has_passed(run));
+    telling.map(|run| IncidentRun { aim: None, ..run }).collect()
+}
+
+fn has_passed(run: &IncidentRun) -> bool {
+    run.trial.status() == Status::Passed
+}
+
+/// Whether two more timeouts of a request would break one of a run's limits on a wait.
+pub(super) fn has_close_wait(run: &IncidentRun) -> bool {
+    let clients = &run.trial.scenario().variants[0].workloads;
+    let of_writers = clients.iter().filter_map(|it| Some(it.writer_config()?.produce_deadline()));
+    let of_readers = clients.iter().filter_map(|it| Some(it.consumer_config()?.request_timeout));
+    let Some(timeout) = of_writers.chain(of_readers).max() else { return false };
+
+    run.trial.report().conclusion.expectations.iter().any(|limit| {
+        let unlucky = limit.measured.map(|ms| ms + 2 * timeout.as_millis() as u64);
+        limit.metric.is_some_and(Metric::is_time)
+            && unlucky.is_some_and(|ms| !limit.compare.holds(ms, limit.value))
+    })
+}
