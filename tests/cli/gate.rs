@@ -30,6 +30,26 @@ fn a_pass_names_the_worst_seed_and_is_the_same_from_shards() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn only_a_pass_that_bad_luck_could_turn_says_so() {
+    for (limit, kind, is_close) in
+        [("59s", "power-loss", true), ("5m", "power-loss", false), ("59s", "crash", false)]
+    {
+        let limited = ONE_ZONE.replace("lost = 0", &format!("write-outage = '< {limit}'"));
+        let tolerance = format!("racks = 1, kinds = ['{kind}']");
+        let here = directory_with(&limited.replace("racks = 1", &tolerance));
+
+        let text = printed("faultline fuzz mine.toml --seeds 1", &here).replace('\n', " ");
+        let note = "When a rack loses power, a wait is within two request timeouts of its limit.";
+        assert_eq!(
+            (text.contains(note), text.contains("by chance")),
+            (is_close, is_close),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_campaign_without_an_effective_fault_does_not_pass() {
     for table in [
         "racks = 0",

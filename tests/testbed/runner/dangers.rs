@@ -271,7 +271,7 @@ fn the_outage_of_a_rack_finds_a_wait_that_needs_bad_luck() {
         let mut table = Table::new(&scenario, 0, seed).unwrap();
         table.incidents = vec![Incident::Outage];
         table.play_all(&Workers::new(1));
-        assert_ne!(table.rows[0].breaks_expectation(), table.has_close_pass(), "seed {seed}");
+        assert_ne!(table.rows[0].breaks_expectation(), table.close_pass().is_some(), "seed {seed}");
         table.rows[0].breaks_expectation()
     };
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::FailureReport;
 use super::incidents::label;
-use super::table::CLOSE_PASS;
+use super::table::close_pass;
 
 /// The fix for the failures of one variant.
 #[derive(Clone, Debug, Serialize)]
@@ -23,9 +23,9 @@ pub struct FixReport {
     newly_failed: Vec<String>,
     not_reached: Vec<String>,
     is_on_copy: bool,
-    /// See [`Table::has_close_pass`].
-    #[serde(skip)]
-    has_close_pass: bool,
+    /// The note on a wait that passes with the list, but not by much.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    close_pass: Option<String>,
     /// The search was stopped before it had played the incidents with this list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_untested: bool,
@@ -66,7 +66,7 @@ impl FixReport {
                 .collect(),
             not_reached: rows(IncidentResult::NotReached).map(title).collect(),
             is_on_copy: after.rates().is_some(),
-            has_close_pass: after.has_close_pass(),
+            close_pass: close_pass(after),
             failed_seeds: seeds_that(false),
             passed: rows(IncidentResult::Passed).map(|row| label(row, &before.variant)).collect(),
             passed_seeds: seeds_that(true),
@@ -84,7 +84,7 @@ impl FixReport {
             newly_failed: Vec::new(),
             not_reached: Vec::new(),
             is_on_copy: table.rates().is_some(),
-            has_close_pass: false,
+            close_pass: None,
             is_untested: true,
             failed_seeds: Vec::new(),
             passed: Vec::new(),
@@ -125,9 +125,7 @@ impl FixReport {
         } else if self.failed.is_empty() && self.newly_failed.is_empty() {
             sentences.push(format!("With this list, no incident fails{place}."));
         }
-        if self.has_close_pass {
-            sentences.push(CLOSE_PASS.to_owned());
-        }
+        sentences.extend(self.close_pass.clone());
 
         for (opening, titles) in [
             (

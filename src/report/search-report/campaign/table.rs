@@ -228,17 +228,20 @@ impl Column {
     }
 }
 
-/// See [`Table::has_close_pass`].
-pub(super) const CLOSE_PASS: &str = "A wait in the outage is within two request timeouts of its \
-    limit. A client that asks a silent broker by chance may still break it in rare runs.";
+/// See [`Table::close_pass`].
+pub(super) fn close_pass(table: &Table) -> Option<String> {
+    let clause = table.close_pass()?.say(Language::English);
+    Some(format!(
+        "When {clause}, a wait is within two request timeouts of its limit. A client that asks a \
+         silent broker by chance may still break it in rare runs."
+    ))
+}
 
 /// The paragraphs below a table: its marks, what it has assumed, and what it has left out.
 fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
-    if table.has_close_pass() {
-        notes.push(CLOSE_PASS.to_owned());
-    }
+    notes.extend(close_pass(table));
 
     let timers = table.timers_left();
     if !timers.is_empty() {

@@ -6,14 +6,17 @@
 
 use std::time::Duration;
 
+use faultline_scenario::FaultKind;
 use faultline_trial::{Status, Workers};
 use faultline_verdict::Metric;
 
 use super::plan::Planned;
 use super::stage::{IncidentRun, Stage};
+use super::{Incident, Title};
+use crate::own::conditions::Conditions;
 
 /// A harm that one run in three shows in a single rack then stays hidden in one table of 25. Rarer
-/// harm often does, so the answer [says that a wait was close](super::Table::has_close_pass).
+/// harm often does, so the answer [says that a wait was close](super::Table::close_pass).
 const REPETITIONS: u32 = 7;
 
 /// The next table takes the next seed, so the seeds of the repetitions are this far apart.
@@ -29,9 +32,15 @@ pub(super) struct Played<'a> {
     pub runs: Vec<IncidentRun>,
 }
 
-/// The further runs of a row. They end with the first repetition in which one fails.
+/// Whether a row is an outage that closes no connection, so that its brokers are silent.
+pub(super) fn is_repeated(title: Title) -> bool {
+    use FaultKind::{Isolate, Pause, PowerLoss};
+    title.name == Incident::Outage && matches!(title.struck_by, Some(PowerLoss | Isolate | Pause))
+}
+
+/// The further runs of a row. They end when one breaks a limit on a wait.
 pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<IncidentRun> {
-    if !row.iter().flat_map(|played| &played.runs).all(has_passed) {
+    if row.iter().flat_map(|played| &played.runs).any(has_broken_wait) {
         return Vec::new();
     }
 
@@ -39,7 +48,7 @@ pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<I
     let mut further = Vec::new();
     for nth in 1..=REPETITIONS {
         further.extend(workers.map(&close, |played| repeat(played, nth, clause)).concat());
-        if !further.iter().all(has_passed) {
+        if further.iter().any(has_broken_wait) {
             break;
         }
     }
@@ -54,18 +63,23 @@ fn repeat(
     let mut stage = Stage::clone(stage);
     stage.setup.base.seed = stage.setup.base.seed.wrapping_add(u64::from(nth) * SEED_STEP);
 
+    // The file's own load may end before a later moment.
+    let is_extended = stage.setup.conditions != Conditions::OwnLoad;
+    let time = if is_extended { TIME_STEP * nth } else { Duration::ZERO };
+
     // If the first seed has needed the long schedule too, the short one would only cost time.
     let first = if runs.len() == 1 { &planned.short } else { &planned.long };
-    let [short, long] = [first, &planned.long].map(|schedule| schedule.later_by(TIME_STEP * nth));
+    let [short, long] = [first, &planned.long].map(|schedule| schedule.later_by(time));
 
     // The faults were aimed by the first seed, so a miss here takes nothing from its row.
     let runs = stage.play(&Planned { short, long }, clause).into_iter().flatten();
-    let telling = runs.filter(|run| run.is_complete || !has_passed(run));
+    let telling = runs.filter(|run| run.is_complete || run.trial.status() != Status::Passed);
     telling.map(|run| IncidentRun { aim: None, ..run }).collect()
 }
 
-fn has_passed(run: &IncidentRun) -> bool {
-    run.trial.status() == Status::Passed
+fn has_broken_wait(run: &IncidentRun) -> bool {
+    let mut limits = run.trial.report().conclusion.expectations.iter();
+    limits.any(|limit| limit.metric.is_some_and(Metric::is_time) && limit.has_failed())
 }
 
 /// Whether two more timeouts of a request would break one of a run's limits on a wait.

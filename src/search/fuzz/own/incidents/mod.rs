@@ -38,6 +38,7 @@ use strum::IntoEnumIterator as _;
 
 pub(crate) use self::drawn::Incidents;
 pub use self::focus::alike_topics;
+use self::further::is_repeated;
 pub use self::paired::{Pair, Paired};
 use self::plan::Planned;
 pub use self::row::{IncidentResult, Row};
@@ -187,13 +188,11 @@ impl Table {
         self.longest_faults().not_outlasted(&self.stages[0].setup.base.variants[0])
     }
 
-    /// Whether the outage has passed with a wait that rare bad luck could push beyond its limit.
-    pub fn has_close_pass(&self) -> bool {
-        self.rows.iter().zip(&self.runs).any(|(row, runs)| {
-            row.title.name == Incident::Outage
-                && row.result == IncidentResult::Passed
-                && runs.iter().any(further::has_close_wait)
-        })
+    /// The outage, if it has passed with a wait that rare bad luck could push beyond its limit.
+    pub fn close_pass(&self) -> Option<Title> {
+        let (row, runs) = self.rows.iter().zip(&self.runs).find(|it| is_repeated(it.0.title))?;
+        let is_close = runs.iter().any(further::has_close_wait);
+        if is_close && row.result == IncidentResult::Passed { Some(row.title) } else { None }
     }
 
     /// The longest load of any run, if the file's own is shorter.
@@ -230,8 +229,7 @@ impl Table {
         let progress = Mutex::new(progress);
 
         // The row of an outage is known only after its further runs, which need all the others.
-        let is_outage = |title: Title| title.name == Incident::Outage;
-        for batch in jobs.chunk_by(|one, next| is_outage(one.2) == is_outage(next.2)) {
+        for batch in jobs.chunk_by(|one, next| is_repeated(one.2) == is_repeated(next.2)) {
             workers.run(batch.len(), &|index| {
                 if lock(&progress).is_over {
                     return;
@@ -241,14 +239,14 @@ impl Table {
 
                 let mut progress = lock(&progress);
                 progress.waiting[row].1[number] = runs;
-                if !is_outage(title) {
+                if !is_repeated(title) {
                     progress.finish_rows(on_row);
                 }
             });
 
             let (row, _, title, _) = batch[0];
             let mut progress = lock(&progress);
-            if is_outage(title) && !progress.is_over {
+            if is_repeated(title) && !progress.is_over {
                 add_further_runs(&planned[row].1, &mut progress.waiting[row].1, title, workers);
                 progress.finish_rows(on_row);
             }
