@@ -158,8 +158,8 @@ fn with_short_sessions(service: &Service) -> Scenario {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_limit_that_bad_luck_breaks_again_and_again_makes_the_table_red() {
-    // FIXME: The tables of these services should be red too.
-    const MISSED: [u64; 2] = [6, 8];
+    // FIXME: Its table should be red too. Some polls of its backlog outlast their transactions.
+    const MISSED: u64 = 8;
 
     let passes = |&seed: &u64| {
         let service = in_danger(service_of(Settings::Textbook, seed));
@@ -171,7 +171,7 @@ fn a_limit_that_bad_luck_breaks_again_and_again_makes_the_table_red() {
 
     let seeds = sample(1, 1..=10);
     let results = Workers::new(faultline_runner::pool::cores()).map(&seeds, passes);
-    assert_eq!(results, Vec::from_iter(seeds.iter().map(|seed| MISSED.contains(seed))));
+    assert_eq!(results, Vec::from_iter(seeds.iter().map(|seed| *seed == MISSED)));
 }
 
 /// A busy stage is often in a state that the small copy never shows by chance.
