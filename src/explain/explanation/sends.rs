@@ -391,6 +391,10 @@ impl ExplanationBuilder<'_, '_> {
             return Some(Mode::SequenceReused);
         }
 
+        if retry_mode == Mode::RetryOvertaken && config.is_some_and(|it| it.sends_each_alone()) {
+            self.note_client_setting(producer, "client");
+        }
+
         let is_idempotent = config.is_some_and(|config| config.enable_idempotence);
         // The retry does not show why idempotence has failed. The checker's ruling may.
         if is_idempotent { None } else { Some(retry_mode) }

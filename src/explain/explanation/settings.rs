@@ -80,6 +80,7 @@ impl<'a> IndexedRun<'a> {
             ("timestamp-offset", _) => {
                 format!("-{}", format_duration(backdating(workload)?))
             }
+            ("client", _) => workload.client()?.name.to_owned(),
             ("workers", _) => workload.membership()?.workers.to_string(),
             ("checkpoint-interval", _) => {
                 format_duration(workload.membership()?.checkpoint_interval)

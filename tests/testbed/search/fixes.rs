@@ -54,6 +54,30 @@ fn a_weaker_guarantee_is_a_trade_unless_the_file_expects_that_guarantee() {
 }
 
 #[test]
+fn kafkajs_is_not_told_that_idempotence_would_keep_its_order() {
+    let text = "# A leader moves while sends overlap.
+        topic = [{ name = 't', replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', client = 'kafkajs', records = 40, rate = 10 }]
+        fault = [{ at = '2s', do = 'controlled-shutdown', target = 'leader(t-0)', for = '5s' }]
+        expect.'*' = { reordered = 0 }";
+    let answer = printed(&investigated(text, 0));
+    assert!(answer.contains("kafkajs retries each send by itself"), "{answer}");
+    assert!(answer.contains("Fix --set client=java") && !answer.contains("only the sequence"));
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn two_timers_that_shorten_a_wait_only_together_are_the_closest_change() {
+    let text = "# A leader pauses for less than its session.
+        topic = [{ name = 't', replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', acks = 'all', records = 150, rate = 10 }]
+        fault = [{ at = '3s', do = 'pause', target = 'leader(t-0)', for = '8s' }]";
+    let answer = printed(&investigated(text, 0));
+    let closest = "Closest --set broker.session.timeout.ms=4000 --set request.timeout.ms=5000";
+    assert!(answer.contains(closest), "{answer}");
+}
+
+#[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_change_that_meets_a_second_obstacle_is_no_fix() {
     let answer = printed(&investigated(&case("pay"), 0));

@@ -75,6 +75,7 @@ fn application_has(client: &Workload, key: &str, value: &str) -> bool {
             let age = value.strip_prefix('-').and_then(|age| parse_duration(age).ok());
             age.is_some_and(|age| age.as_millis() as i64 == -load.timestamp_offset_ms)
         }
+        ("client", ..) => client.client().is_some_and(|library| library.name == value),
         ("commit", _, Some(member)) => COMMIT_STYLES.contains(&(value, member.commit)),
         ("workers", _, Some(member)) => value.parse() == Ok(member.workers),
         ("checkpoint-interval", _, Some(member)) => duration == Some(member.checkpoint_interval),

@@ -341,13 +341,13 @@ modes! {
     }
     RetryOvertaken {
         scenario: "reordered-retries",
-        prevents: [Idempotence, AcksAll, OneRequestInFlight],
+        prevents: [Idempotence, AcksAll, OneRequestInFlight, JavaProducer],
         costs: [BelowMinIsr],
         words: ["max.in.flight.requests.per.connection", "out of order", "ordering", "retries"],
     }
     SequenceReused {
         scenario: "kafkajs-reuses-sequence",
-        prevents: [JavaClient],
+        prevents: [JavaProducer],
         words: ["kafkajs", "idempotent", "concurrent sends", "DUPLICATE_SEQUENCE_NUMBER"],
     }
     KeyInSeveralPartitions {
@@ -860,7 +860,7 @@ modes! {
         words: ["G0", "G1c", "write cycle", "serializable"],
     }
     ClientReturnsAborted {
-        prevents: [JavaClient],
+        prevents: [JavaConsumer],
         words: ["kafka-go", "read_committed"],
     }
     DeposedLeaderBelieved {

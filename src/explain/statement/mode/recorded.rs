@@ -27,6 +27,7 @@ impl Mode {
                 (CommittedOffsetGone, "min.insync.replicas") => Some("one-in-sync"),
                 (CommittedOffsetGone, "offsets.topic.replication.factor") => Some("one-replica"),
                 (DiskFull, "log.initial.task.delay.ms") => Some("before-retention"),
+                (RetryOvertaken, "client") => Some("each-alone"),
                 (ProducerGaveUp, "retries") => Some("by-retries"),
                 (ProducerGaveUp, "delivery.timeout.ms" | "max.block.ms") => Some("by-time"),
                 _ => None,

@@ -214,7 +214,8 @@ mode-retry-overtaken = retry overtaken
     .seen = {$retried-machine} retried record {$retried-record} after {$retried-error}, and a later batch reached the
         log first.
     .rule = With several requests in flight, only the sequence numbers of an idempotent producer keep them in order.
-    .fix = Enable idempotence.
+    .each-alone = kafkajs retries each send by itself, so later sends pass it, even with one request in flight.
+    .fix = Enable idempotence. With kafkajs, await each send before the next instead.
 
 mode-sequence-reused = sequence number used twice
     .rule = When an attempt fails, kafkajs gives its sequence number to the next send, and the retry gets a new one.

@@ -168,7 +168,8 @@ mode-rebalance-before-commit = 提交之前发生再均衡
 mode-retry-overtaken = 重试导致乱序
     .seen = {$retried-machine} 在 {$retried-error} 之后重试消息 {$retried-record}，而后面的批次先写入了日志。
     .rule = 同时有多个请求在途时，只有幂等生产者的序列号才能保证顺序。
-    .fix = 启用幂等。
+    .each-alone = kafkajs 对每次发送单独重试，因此即使只有一个请求在途，后面的发送也会超过它。
+    .fix = 启用幂等。使用 kafkajs 时，则应等上一次发送完成后再发送下一次。
 
 mode-sequence-reused = 序列号被重复使用
     .rule = 一次尝试失败后，kafkajs 会把它的序列号交给下一次发送，重试则使用新的序列号。因此 Leader 可能把那次发送当作重复消息丢弃，而重试的消息会晚写入或写入两次。

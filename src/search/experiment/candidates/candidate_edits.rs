@@ -189,12 +189,12 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
                 2,
             )
         })]),
-        JavaClient => Rows(vec![
-            row(Consumer, "client", |it| {
-                when(it.consumers().any(|config| !config.client.is_java()), "java")
-            }),
-            row(Producer, "client", |it| when(it.producer()?.reuses_sequences(), "java")),
-        ]),
+        JavaConsumer => Rows(vec![row(Consumer, "client", |it| {
+            when(it.consumers().any(|config| !config.client.is_java()), "java")
+        })]),
+        JavaProducer => Rows(vec![row(Producer, "client", |it| {
+            when(it.producer()?.sends_each_alone(), "java")
+        })]),
         LongerRequestTimeout => Rows(vec![
             row(Producer, "request.timeout.ms", |it| {
                 above(it.slowest_response(), it.producer()?.request_timeout)

@@ -67,12 +67,14 @@ impl Search<'_, '_> {
             })
     }
 
-    /// A further part must end the harm of its witness, or halve it.
+    /// A further part must end the harm of its witness, or halve it. Parts that help only together
+    /// count as one.
     fn is_worth_it(&self, attempt: &Attempt) -> bool {
         match attempt.reason {
             Reason::Suggested | Reason::Expected | Reason::Unrelated => true,
             Reason::Smaller => self.passed(attempt) >= SEEDS,
             Reason::Extends(_) if attempt.progress == Progress::Ended => true,
+            Reason::Extends(earlier) if !self.has_fallen(&self.attempts[earlier]) => true,
             Reason::Extends(_) => {
                 let (case, before) = self.witness(attempt.reason);
                 let amount = |run| goal::amount(self.goal_in(case), run);
