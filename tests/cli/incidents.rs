@@ -371,6 +371,34 @@ fn a_list_that_lets_a_green_row_fail_is_a_trade() {
     assert!(text.contains("incidents fail that did not before: a leader stays down"), "{text}");
 }
 
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_close_pass_of_a_silent_outage_is_named_in_the_table_and_in_the_list() {
+    const NOTE: &str = "a wait is within two request timeouts of its limit";
+    let within = |limit: &str| {
+        format!(
+            "# Writes go on when a machine is cut off.
+            cluster = {{ brokers = 3, controllers = 3 }}
+            topic = [{{ name = 't', replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 't', acks = 'all', records = 10, rate = 2 }}]
+            tolerate = {{ machines = 1, kinds = ['power-loss'] }}
+            expect.'*' = {{ write-outage = '< {limit}' }}"
+        )
+    };
+
+    for (limit, is_close) in [("80s", true), ("100s", false)] {
+        let (code, report) = fuzz_json(&within(limit));
+        assert_eq!((code, row(&report, "outage")["passes_closely"] == true), (0, is_close));
+        assert_eq!(fuzz(&within(limit), "--seeds 1").1.contains(NOTE), is_close);
+    }
+
+    let (_, text) = fuzz(&within("25s"), "--seeds 1 --format json");
+    let report: Value = serde_json::from_str(&text).unwrap();
+    assert!(report["fixes"][0]["close_pass"].as_str().unwrap().contains(NOTE), "{text}");
+    let (_, text) = fuzz(&within("25s"), "--seeds 1");
+    assert!(text.split_once("With this list, no incident fails").unwrap().1.contains(NOTE));
+}
+
 /// One record of the copy has the bytes of a hundred, and so needs far longer on this network.
 const LARGE: &str = "# Orders are acknowledged quickly.
 duration = '7s'

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use faultline_fuzz::own::incidents::{Incident, Table};
+use faultline_fuzz::own::incidents::{Incident, Row, Table};
 use faultline_protocol::Offset;
 use faultline_run_report::{CheckedRun, Language, Metric, answer};
 use faultline_runner::run::{RunOptions, run_one};
@@ -262,17 +262,32 @@ fn a_stage_also_fails_with_an_output_that_has_not_left_it() {
 }
 
 /// Its limit breaks only if a member of the stage asks the dead broker twice.
+const UNLUCKY_STAGE: &str = include_str!("../../fixtures/cases/unlucky-stage.toml");
+
+fn outage_of(text: &str, seed: u64) -> Row {
+    let mut table = Table::new(&parse("case", "", text).unwrap(), 0, seed).unwrap();
+    table.incidents = vec![Incident::Outage];
+    table.play_all(&Workers::new(1));
+    table.rows.remove(0)
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn other_broken_limits_do_not_end_the_search_for_bad_luck() {
+    let text = UNLUCKY_STAGE
+        .replace("{ lost = 0 }", "{ write-outage = '< 2s' }")
+        .replace("{ skipped = 0 }", "{ rebalances = 0 }");
+    let cells = outage_of(&text, 1).expectations;
+    assert_eq!(Vec::from_iter(cells.iter().map(|cell| cell.passed)), [Some(false); 3]);
+}
+
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn the_outage_of_a_rack_finds_a_wait_that_needs_bad_luck() {
-    let text = include_str!("../../fixtures/cases/unlucky-stage.toml");
-    let scenario = parse("case", "", text).unwrap();
     let is_red = |&seed: &u64| {
-        let mut table = Table::new(&scenario, 0, seed).unwrap();
-        table.incidents = vec![Incident::Outage];
-        table.play_all(&Workers::new(1));
-        assert_ne!(table.rows[0].breaks_expectation(), table.close_pass().is_some(), "seed {seed}");
-        table.rows[0].breaks_expectation()
+        let row = outage_of(UNLUCKY_STAGE, seed);
+        assert_ne!(row.breaks_expectation(), row.passes_closely, "seed {seed}");
+        row.breaks_expectation()
     };
 
     // FIXME: Every table should be red. Two meet no such luck, and only say that a wait was close.

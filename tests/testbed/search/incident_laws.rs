@@ -106,8 +106,7 @@ fn passes_below(
     let table = table_until(&read(&service), |row| row.breaks_expectation());
     let has_passed = !table.rows.iter().any(|row| row.breaks_expectation());
     if has_passed {
-        let is_close = table.close_pass().is_some();
-        println!("this service passes, with a close wait: {is_close}\n{}", service.text());
+        println!("this service passes:\n{}", service.text());
     }
     has_passed
 }

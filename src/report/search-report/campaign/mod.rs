@@ -684,6 +684,10 @@ impl Report {
             let all = self.only_on_copy.join("; ");
             remarks.push(format!("These failed on the copy, but not at full size: {all}."));
         }
+
+        // The terminal shows a table before its confirmation, and so without this note.
+        let rows = self.incidents.iter().flatten().map(|incident| &incident.row);
+        remarks.extend(rows.filter(|row| row.fails_only_on_copy).filter_map(table::close_pass));
         remarks.extend(self.hint.map(str::to_owned));
         remarks
     }

@@ -228,9 +228,12 @@ impl Column {
     }
 }
 
-/// See [`Table::close_pass`].
-pub(super) fn close_pass(table: &Table) -> Option<String> {
-    let clause = table.close_pass()?.say(Language::English);
+/// The note on a row that [passes closely](Row::passes_closely).
+pub(super) fn close_pass(row: &Row) -> Option<String> {
+    if !row.passes_closely {
+        return None;
+    }
+    let clause = row.title.say(Language::English);
     Some(format!(
         "When {clause}, a wait is within two request timeouts of its limit. A client that asks a \
          silent broker by chance may still break it in rare runs."
@@ -241,7 +244,7 @@ pub(super) fn close_pass(table: &Table) -> Option<String> {
 fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
-    notes.extend(close_pass(table));
+    notes.extend(table.rows.iter().filter_map(close_pass));
 
     let timers = table.timers_left();
     if !timers.is_empty() {

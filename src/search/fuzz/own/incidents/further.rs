@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use faultline_scenario::FaultKind;
 use faultline_trial::{Status, Workers};
-use faultline_verdict::Metric;
+use faultline_verdict::{ExpectationReport, Metric};
 
 use super::plan::Planned;
 use super::stage::{IncidentRun, Stage};
@@ -16,7 +16,7 @@ use super::{Incident, Title};
 use crate::own::conditions::Conditions;
 
 /// A harm that one run in three shows in a single rack then stays hidden in one table of 25. Rarer
-/// harm often does, so the answer [says that a wait was close](super::Table::close_pass).
+/// harm often does, so the answer [says that a wait was close](super::Row::passes_closely).
 const REPETITIONS: u32 = 7;
 
 /// The next table takes the next seed, so the seeds of the repetitions are this far apart.
@@ -38,19 +38,17 @@ pub(super) fn is_repeated(title: Title) -> bool {
     title.name == Incident::Outage && matches!(title.struck_by, Some(PowerLoss | Isolate | Pause))
 }
 
-/// The further runs of a row. They end when one breaks a limit on a wait.
+/// The further runs of a row. A schedule gets them until each of its close limits is broken.
 pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<IncidentRun> {
-    if row.iter().flat_map(|played| &played.runs).any(has_broken_wait) {
-        return Vec::new();
-    }
-
-    let close = Vec::from_iter(row.iter().filter(|it| it.runs.iter().any(has_close_wait)));
     let mut further = Vec::new();
     for nth in 1..=REPETITIONS {
-        further.extend(workers.map(&close, |played| repeat(played, nth, clause)).concat());
-        if further.iter().any(has_broken_wait) {
-            break;
-        }
+        let so_far = row.iter().flat_map(|played| &played.runs).chain(&further);
+        let broken = Vec::from_iter(so_far.flat_map(close_limits).filter(|it| it.has_failed()));
+        let is_open = |limit| !broken.iter().any(|other| is_same_limit(limit, other));
+
+        let mut open = Vec::from_iter(row);
+        open.retain(|played| played.runs.iter().flat_map(close_limits).any(is_open));
+        further.extend(workers.map(&open, |played| repeat(played, nth, clause)).concat());
     }
     further
 }
@@ -77,21 +75,21 @@ fn repeat(
     telling.map(|run| IncidentRun { aim: None, ..run }).collect()
 }
 
-fn has_broken_wait(run: &IncidentRun) -> bool {
-    let mut limits = run.trial.report().conclusion.expectations.iter();
-    limits.any(|limit| limit.metric.is_some_and(Metric::is_time) && limit.has_failed())
-}
-
-/// Whether two more timeouts of a request would break one of a run's limits on a wait.
-pub(super) fn has_close_wait(run: &IncidentRun) -> bool {
+/// A run's limits on waits that are broken, or that two more timeouts of a request would break.
+pub(super) fn close_limits(run: &IncidentRun) -> Vec<&ExpectationReport> {
     let clients = &run.trial.scenario().variants[0].workloads;
     let of_writers = clients.iter().filter_map(|it| Some(it.writer_config()?.produce_deadline()));
     let of_readers = clients.iter().filter_map(|it| Some(it.consumer_config()?.request_timeout));
-    let Some(timeout) = of_writers.chain(of_readers).max() else { return false };
+    let Some(timeout) = of_writers.chain(of_readers).max() else { return Vec::new() };
 
-    run.trial.report().conclusion.expectations.iter().any(|limit| {
+    let is_close = |limit: &&ExpectationReport| {
         let unlucky = limit.measured.map(|ms| ms + 2 * timeout.as_millis() as u64);
         limit.metric.is_some_and(Metric::is_time)
             && unlucky.is_some_and(|ms| !limit.compare.holds(ms, limit.value))
-    })
+    };
+    run.trial.report().conclusion.expectations.iter().filter(is_close).collect()
+}
+
+fn is_same_limit(one: &ExpectationReport, other: &ExpectationReport) -> bool {
+    (one.name, one.view, one.value) == (other.name, other.view, other.value)
 }

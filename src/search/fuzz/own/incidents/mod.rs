@@ -188,13 +188,6 @@ impl Table {
         self.longest_faults().not_outlasted(&self.stages[0].setup.base.variants[0])
     }
 
-    /// The outage, if it has passed with a wait that rare bad luck could push beyond its limit.
-    pub fn close_pass(&self) -> Option<Title> {
-        let (row, runs) = self.rows.iter().zip(&self.runs).find(|it| is_repeated(it.0.title))?;
-        let is_close = runs.iter().any(further::has_close_wait);
-        if is_close && row.result == IncidentResult::Passed { Some(row.title) } else { None }
-    }
-
     /// The longest load of any run, if the file's own is shorter.
     pub fn extended_to(&self) -> Option<Duration> {
         let longest = self.searched().map(load::end_of_load).max();

@@ -8,6 +8,7 @@ use faultline_verdict::Metric;
 use serde::{Deserialize, Serialize};
 
 use super::Title;
+use super::further::{close_limits, is_repeated};
 use super::plan::{Aim, limits_skips};
 use super::stage::IncidentRun;
 
@@ -30,6 +31,9 @@ pub struct Row {
     pub result: IncidentResult,
     /// It has failed on the small copy, and then passed at full size.
     pub fails_only_on_copy: bool,
+    /// It is a silent outage, and has passed with a wait that rare bad luck could make too long.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub passes_closely: bool,
     /// The most records that one of its runs has lost, and has duplicated.
     #[serde(default)]
     pub lost: u64,
@@ -72,6 +76,9 @@ impl Row {
             result,
             fails_only_on_copy: cases.is_empty()
                 && runs.iter().any(|it| it.trial.has_failed_only_on_copy()),
+            passes_closely: result == IncidentResult::Passed
+                && is_repeated(title)
+                && runs.iter().any(|run| !close_limits(run).is_empty()),
             lost,
             duplicated,
             witness_of_lost,
