@@ -73,7 +73,8 @@ fn two_timers_that_shorten_a_wait_only_together_are_the_closest_change() {
         workload = [{ kind = 'produce', topic = 't', acks = 'all', records = 150, rate = 10 }]
         fault = [{ at = '3s', do = 'pause', target = 'leader(t-0)', for = '8s' }]";
     let answer = printed(&investigated(text, 0));
-    let closest = "Closest --set broker.session.timeout.ms=4000 --set request.timeout.ms=5000";
+    let closest = "Closest --set broker.session.timeout.ms=4000 \
+                   --set broker.heartbeat.interval.ms=1000 --set request.timeout.ms=5000";
     assert!(answer.contains(closest), "{answer}");
 }
 
