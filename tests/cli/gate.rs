@@ -40,7 +40,8 @@ fn only_a_pass_that_bad_luck_could_turn_says_so() {
         let here = directory_with(&limited.replace("racks = 1", &tolerance));
 
         let text = printed("faultline fuzz mine.toml --seeds 1", &here).replace('\n', " ");
-        let note = "When a rack loses power, a wait is within two request timeouts of its limit.";
+        let note = "When a rack loses power, two more request timeouts would break the limit on \
+                    write-outage.";
         assert_eq!(
             (text.contains(note), text.contains("by chance")),
             (is_close, is_close),

@@ -373,8 +373,8 @@ fn a_list_that_lets_a_green_row_fail_is_a_trade() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_close_pass_of_a_silent_outage_is_named_in_the_table_and_in_the_list() {
-    const NOTE: &str = "a wait is within two request timeouts of its limit";
+fn a_close_wait_is_named_in_the_json_and_below_a_list() {
+    const NOTE: &str = "two more request timeouts would break the limit on write-outage";
     let within = |limit: &str| {
         format!(
             "# Writes go on when a machine is cut off.
@@ -386,11 +386,9 @@ fn a_close_pass_of_a_silent_outage_is_named_in_the_table_and_in_the_list() {
         )
     };
 
-    for (limit, is_close) in [("80s", true), ("100s", false)] {
-        let (code, report) = fuzz_json(&within(limit));
-        assert_eq!((code, row(&report, "outage")["passes_closely"] == true), (0, is_close));
-        assert_eq!(fuzz(&within(limit), "--seeds 1").1.contains(NOTE), is_close);
-    }
+    let (code, report) = fuzz_json(&within("80s"));
+    assert_eq!(code, 0);
+    assert_eq!(row(&report, "outage")["close_waits"], serde_json::json!(["write-outage"]));
 
     let (_, text) = fuzz(&within("25s"), "--seeds 1 --format json");
     let report: Value = serde_json::from_str(&text).unwrap();

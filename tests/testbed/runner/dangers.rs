@@ -286,7 +286,7 @@ fn other_broken_limits_do_not_end_the_search_for_bad_luck() {
 fn the_outage_of_a_rack_finds_a_wait_that_needs_bad_luck() {
     let is_red = |&seed: &u64| {
         let row = outage_of(UNLUCKY_STAGE, seed);
-        assert_ne!(row.breaks_expectation(), row.passes_closely, "seed {seed}");
+        assert_eq!(row.breaks_expectation(), row.close_waits.is_empty(), "seed {seed}");
         row.breaks_expectation()
     };
 

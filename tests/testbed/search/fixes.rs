@@ -54,7 +54,7 @@ fn a_weaker_guarantee_is_a_trade_unless_the_file_expects_that_guarantee() {
 }
 
 #[test]
-fn kafkajs_is_not_told_that_idempotence_would_keep_its_order() {
+fn the_retries_of_kafkajs_reorder_by_a_rule_of_their_own() {
     let text = "# A leader moves while sends overlap.
         topic = [{ name = 't', replication-factor = 3 }]
         workload = [{ kind = 'produce', topic = 't', client = 'kafkajs', records = 40, rate = 10 }]

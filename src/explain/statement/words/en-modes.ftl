@@ -215,7 +215,7 @@ mode-retry-overtaken = retry overtaken
         log first.
     .rule = With several requests in flight, only the sequence numbers of an idempotent producer keep them in order.
     .each-alone = kafkajs retries each send by itself, so later sends pass it, even with one request in flight.
-    .fix = Enable idempotence. With kafkajs, await each send before the next instead.
+    .fix = Enable idempotence. With kafkajs that does not help, so await each send before the next.
 
 mode-sequence-reused = sequence number used twice
     .rule = When an attempt fails, kafkajs gives its sequence number to the next send, and the retry gets a new one.

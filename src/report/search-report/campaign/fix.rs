@@ -124,8 +124,8 @@ impl FixReport {
             );
         } else if self.failed.is_empty() && self.newly_failed.is_empty() {
             sentences.push(format!("With this list, no incident fails{place}."));
+            sentences.extend(self.close_pass.clone());
         }
-        sentences.extend(self.close_pass.clone());
 
         for (opening, titles) in [
             (

@@ -666,7 +666,11 @@ impl Report {
         for (label, row) in self.tested_rows() {
             wrap(&mut text, &row, &format!("{label:<9}"), look);
         }
-        for remark in self.remarks() {
+
+        // The terminal shows a table before its confirmation, and so without this note.
+        let rows = self.incidents.iter().flatten().map(|incident| &incident.row);
+        let late_notes = rows.filter(|row| row.fails_only_on_copy).filter_map(table::close_pass);
+        for remark in self.remarks().into_iter().chain(late_notes) {
             text.push('\n');
             wrap(&mut text, &remark, "", look);
         }
@@ -684,10 +688,6 @@ impl Report {
             let all = self.only_on_copy.join("; ");
             remarks.push(format!("These failed on the copy, but not at full size: {all}."));
         }
-
-        // The terminal shows a table before its confirmation, and so without this note.
-        let rows = self.incidents.iter().flatten().map(|incident| &incident.row);
-        remarks.extend(rows.filter(|row| row.fails_only_on_copy).filter_map(table::close_pass));
         remarks.extend(self.hint.map(str::to_owned));
         remarks
     }

@@ -228,15 +228,16 @@ impl Column {
     }
 }
 
-/// The note on a row that [passes closely](Row::passes_closely).
+/// The note on the [close waits](Row::close_waits) of a row.
 pub(super) fn close_pass(row: &Row) -> Option<String> {
-    if !row.passes_closely {
+    if row.close_waits.is_empty() {
         return None;
     }
     let clause = row.title.say(Language::English);
+    let waits = list(&row.close_waits);
     Some(format!(
-        "When {clause}, a wait is within two request timeouts of its limit. A client that asks a \
-         silent broker by chance may still break it in rare runs."
+        "When {clause}, two more request timeouts would break the limit on {waits}. That may \
+         happen in rare runs, if a client asks a silent broker by chance."
     ))
 }
 

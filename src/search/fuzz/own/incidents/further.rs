@@ -15,8 +15,8 @@ use super::stage::{IncidentRun, Stage};
 use super::{Incident, Title};
 use crate::own::conditions::Conditions;
 
-/// A harm that one run in three shows in a single rack then stays hidden in one table of 25. Rarer
-/// harm often does, so the answer [says that a wait was close](super::Row::passes_closely).
+/// With so many, one table of 25 misses a harm that one run in three shows in a single rack. Rarer
+/// harm is often missed, so the answer [names the close waits](super::Row::close_waits).
 const REPETITIONS: u32 = 7;
 
 /// The next table takes the next seed, so the seeds of the repetitions are this far apart.
@@ -40,17 +40,27 @@ pub(super) fn is_repeated(title: Title) -> bool {
 
 /// The further runs of a row. A schedule gets them until each of its close limits is broken.
 pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<IncidentRun> {
-    let mut further = Vec::new();
+    let mut further = vec![Vec::new(); row.len()];
     for nth in 1..=REPETITIONS {
-        let so_far = row.iter().flat_map(|played| &played.runs).chain(&further);
-        let broken = Vec::from_iter(so_far.flat_map(close_limits).filter(|it| it.has_failed()));
-        let is_open = |limit| !broken.iter().any(|other| is_same_limit(limit, other));
+        let runs_of = |index: usize| Vec::from_iter(row[index].runs.iter().chain(&further[index]));
+        let all = Vec::from_iter((0..row.len()).flat_map(runs_of));
 
-        let mut open = Vec::from_iter(row);
-        open.retain(|played| played.runs.iter().flat_map(close_limits).any(is_open));
-        further.extend(workers.map(&open, |played| repeat(played, nth, clause)).concat());
+        // The failure of a copy may not recur at full size. So it speaks for the other schedules
+        // only if the row is red anyway.
+        let is_red = all.iter().any(|run| run.trial.status() == Status::Failed);
+        let mut open = Vec::from_iter(0..row.len());
+        open.retain(|&index| {
+            let witnesses = if is_red { &all } else { &runs_of(index) };
+            let mut limits = row[index].runs.iter().flat_map(close_limits);
+            limits.any(|limit| !witnesses.iter().any(|run| breaks(run, limit)))
+        });
+
+        let repeated = workers.map(&open, |&index| repeat(&row[index], nth, clause));
+        for (index, runs) in open.into_iter().zip(repeated) {
+            further[index].extend(runs);
+        }
     }
-    further
+    further.concat()
 }
 
 fn repeat(
@@ -66,7 +76,8 @@ fn repeat(
     let time = if is_extended { TIME_STEP * nth } else { Duration::ZERO };
 
     // If the first seed has needed the long schedule too, the short one would only cost time.
-    let first = if runs.len() == 1 { &planned.short } else { &planned.long };
+    let has_needed_long = runs.len() > 1;
+    let first = if has_needed_long { &planned.long } else { &planned.short };
     let [short, long] = [first, &planned.long].map(|schedule| schedule.later_by(time));
 
     // The faults were aimed by the first seed, so a miss here takes nothing from its row.
@@ -90,6 +101,8 @@ pub(super) fn close_limits(run: &IncidentRun) -> Vec<&ExpectationReport> {
     run.trial.report().conclusion.expectations.iter().filter(is_close).collect()
 }
 
-fn is_same_limit(one: &ExpectationReport, other: &ExpectationReport) -> bool {
-    (one.name, one.view, one.value) == (other.name, other.view, other.value)
+fn breaks(run: &IncidentRun, limit: &ExpectationReport) -> bool {
+    let key = |it: &ExpectationReport| (it.name, it.view, it.value);
+    let mut own = run.trial.report().conclusion.expectations.iter();
+    own.any(|own| key(own) == key(limit) && own.has_failed())
 }

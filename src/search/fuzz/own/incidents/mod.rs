@@ -9,7 +9,8 @@
 //!    cannot check some limit, it also runs under the file's own load (`stage`). A fault lasts for
 //!    the further time that a limit needs only if records still wait at its usual end
 //!    (`standstill`).
-//! 4. The worst value that any of these trials has checked fills a cell of the [`Row`].
+//! 4. A silent outage gets further seeds if a wait is close to its limit (`further`).
+//! 5. The worst value that any of these trials has checked fills a cell of the [`Row`].
 
 mod drawn;
 mod focus;
@@ -222,7 +223,10 @@ impl Table {
         let progress = Mutex::new(progress);
 
         // The row of an outage is known only after its further runs, which need all the others.
-        for batch in jobs.chunk_by(|one, next| is_repeated(one.2) == is_repeated(next.2)) {
+        let repeated_row = |&(row, _, title, _): &(usize, usize, Title, &Job<'_>)| {
+            if is_repeated(title) { Some(row) } else { None }
+        };
+        for batch in jobs.chunk_by(|one, next| repeated_row(one) == repeated_row(next)) {
             workers.run(batch.len(), &|index| {
                 if lock(&progress).is_over {
                     return;

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use faultline_scenario::{Condition, Danger, Expectation, Scenario, Target};
 use faultline_trial::{Case, Cell, NotApplicable, Status};
-use faultline_verdict::Metric;
+use faultline_verdict::{ExpectationReport, Metric};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::Title;
@@ -31,9 +32,9 @@ pub struct Row {
     pub result: IncidentResult,
     /// It has failed on the small copy, and then passed at full size.
     pub fails_only_on_copy: bool,
-    /// It is a silent outage, and has passed with a wait that rare bad luck could make too long.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub passes_closely: bool,
+    /// The waits of a silent outage that has passed, if rare bad luck could make them too long.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub close_waits: Vec<String>,
     /// The most records that one of its runs has lost, and has duplicated.
     #[serde(default)]
     pub lost: u64,
@@ -69,6 +70,12 @@ impl Row {
             IncidentResult::NotReached
         };
 
+        let mut close_waits = Vec::new();
+        if result == IncidentResult::Passed && is_repeated(title) {
+            let limits = runs.iter().flat_map(|run| close_limits(run));
+            close_waits.extend(limits.map(ExpectationReport::subject).sorted().dedup());
+        }
+
         let (lost, witness_of_lost) = highest(&runs, Metric::Lost);
         let (duplicated, witness_of_duplicated) = highest(&runs, Metric::Duplicated);
         Row {
@@ -76,9 +83,7 @@ impl Row {
             result,
             fails_only_on_copy: cases.is_empty()
                 && runs.iter().any(|it| it.trial.has_failed_only_on_copy()),
-            passes_closely: result == IncidentResult::Passed
-                && is_repeated(title)
-                && runs.iter().any(|run| !close_limits(run).is_empty()),
+            close_waits,
             lost,
             duplicated,
             witness_of_lost,
