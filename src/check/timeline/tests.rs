@@ -70,6 +70,8 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
         }
         "sent" => sent,
         "acked" => acked,
+        "other-sent" => ("producer-2", sent.1),
+        "other-acked" => ("producer-2", acked.1),
         "times-out" => ("producer-1", Failed { partition, value, error }),
         "begins" => ("supervisor", Phase(faultline_trace::Phase::Workload)),
         "ends" => ("supervisor", Phase(faultline_trace::Phase::FinalRead)),
@@ -102,7 +104,7 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
 
 /// The seconds of the outages of each partition that has any.
 fn outages(script: &str) -> Vec<Vec<u64>> {
-    let seconds = |own: Vec<writes::Outage>| own.iter().map(|it| it.length().as_secs()).collect();
+    let seconds = |own: Vec<writes::Chain>| own.iter().map(|it| it.length().as_secs()).collect();
     after(script).write_outages().into_iter().map(seconds).collect()
 }
 
@@ -123,6 +125,19 @@ fn a_write_outage_lasts_from_a_send_to_the_next_acknowledgement() {
     assert_eq!(outages("1 sent a 0, 2 acked a 0"), [[0; 0]; 0]);
     assert_eq!(outages("1 sent a 0, 3 sent a 1, 6 acked a 0, 6 acked a 1"), [[5]]);
     assert_eq!(outages("1 fails a 0, 9 written a 1"), [[8]]);
+}
+
+#[test]
+fn producers_that_are_slow_in_turn_have_no_long_outage() {
+    let script = "1 sent a 0, 3 other-sent a 1, 4 acked a 0, 5 sent a 2, 7 other-acked a 1, \
+        8 acked a 2";
+    assert_eq!(outages(script), [[3, 4, 3]]);
+}
+
+#[test]
+fn an_outage_continues_with_another_producer_if_the_first_has_got_no_acknowledgement() {
+    let script = "1 fails a 0, 4 other-sent a 1, 5 written b 2, 9 other-acked a 1";
+    assert_eq!(outages(script), [[8]]);
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! When applications wanted to write and could not.
 //!
 //! An outage runs from a producer's first wish to send to a partition to its next acknowledgement
-//! there. Other producers may write meanwhile. A partition has an outage while any producer has
-//! one. Measuring from the wish avoids coordinated omission, as wrk2 does: a `send()` that blocks
-//! or fails at once is time without writes too.
+//! there. Other producers may write meanwhile. Measuring from the wish avoids coordinated omission,
+//! as wrk2 does: a `send()` that blocks or fails at once is time without writes too.
 //!
+//! - If a producer stops waiting without an acknowledgement, another that waits continues its
+//!   outage. Producers that are only slow in turn have no long outage together.
 //! - A send without a partition counts for all partitions of its topic. If it fails so, it counts
 //!   until the next acknowledgement in that topic.
 //! - A failed send also counts until its producer's next acknowledgement in the topic, because the
@@ -46,10 +47,11 @@ pub const FAILS_AGAIN_WITHIN: Duration = Duration::from_secs(10);
 pub struct Outage {
     /// If the topic was recreated, this is the partition that existed at the end of the outage.
     pub partition: Name,
-    /// If the outages of several producers overlap, this one had the first.
     pub producer: Name,
     pub from: Moment,
     pub until: Moment,
+    /// An acknowledgement has ended it.
+    pub is_acknowledged: bool,
 }
 
 impl Outage {
@@ -58,30 +60,57 @@ impl Outage {
     }
 }
 
-impl Timeline {
-    /// The write outages of each partition that has any, in the order of time. A recreated
-    /// partition continues its list.
-    pub fn write_outages(&self) -> Vec<Vec<Outage>> {
-        let mut all = self.outages_of_producers();
-        for outages in &mut all {
-            outages.dedup_by(|next, joined| {
-                let overlaps = next.from < joined.until;
-                if overlaps {
-                    joined.until = joined.until.max(next.until);
-                }
-                overlaps
-            });
+/// An outage of a partition, as the outages of the producers that have continued it.
+#[derive(Clone, Debug)]
+pub struct Chain(pub Vec<Outage>);
+
+impl Chain {
+    pub fn from(&self) -> Moment {
+        self.0[0].from
+    }
+
+    pub fn until(&self) -> Moment {
+        self.last().until
+    }
+
+    pub fn length(&self) -> Duration {
+        self.until().since(self.from())
+    }
+
+    fn last(&self) -> &Outage {
+        self.0.last().expect("a chain begins with an outage")
+    }
+}
+
+/// Joins the outages of one partition, which are in the order of their starts.
+fn chains(outages: Vec<Outage>) -> Vec<Chain> {
+    let mut chains = Vec::<Chain>::new();
+    for outage in outages {
+        match chains.last_mut() {
+            Some(chain) if outage.until <= chain.until() => {}
+            Some(chain) if outage.from < chain.until() && !chain.last().is_acknowledged => {
+                chain.0.push(outage);
+            }
+            _ => chains.push(Chain(vec![outage])),
         }
-        all
+    }
+    chains
+}
+
+impl Timeline {
+    /// The write outages of each partition that has any, in the order of time. They may overlap,
+    /// but none lies within another. A recreated partition continues its list.
+    pub fn write_outages(&self) -> Vec<Vec<Chain>> {
+        self.outages_of_producers().into_iter().map(chains).collect()
     }
 
     /// The value of [`Metric::WriteOutage`](crate::Metric::WriteOutage) for the whole run.
     pub fn longest_write_outage(&self) -> Duration {
-        self.write_outages().iter().flatten().map(Outage::length).max().unwrap_or_default()
+        self.write_outages().iter().flatten().map(Chain::length).max().unwrap_or_default()
     }
 
-    /// As [`Timeline::write_outages`], but overlapping outages of different producers stay apart.
-    pub fn outages_of_producers(&self) -> Vec<Vec<Outage>> {
+    /// The outages of all producers for each partition, in the order of their starts.
+    pub(crate) fn outages_of_producers(&self) -> Vec<Vec<Outage>> {
         let mut all = vec![Vec::new(); self.writes.created.len()];
         for partition in &self.writes.partitions {
             let outages = &mut all[partition.created];
@@ -433,7 +462,7 @@ impl Writes {
         }
 
         self.partitions[partition].acknowledged_at = Some(cause.now.at);
-        self.partitions[partition].end_wait(cause);
+        self.partitions[partition].end_wait(cause, true);
         self.change(cause, Target::Partition(partition), |demand| demand.has_failed = false);
         if self.topics[topic].has_doubts {
             self.end_failures_beside(cause, partition);
@@ -492,7 +521,7 @@ impl Writes {
             if partition.demand.exists() || self.topics[partition.topic].demand.exists() {
                 partition.current = Some(partition.wait_until(cause));
             } else {
-                partition.end_wait(cause);
+                partition.end_wait(cause, false);
             }
         }
     }
@@ -569,6 +598,7 @@ impl Writes {
             producer,
             from: wait.start,
             until: wait.end,
+            is_acknowledged: false,
         });
         let limit = OUTAGE_BEYOND.max(self.producer(producer).linger * 2);
 
@@ -592,7 +622,7 @@ impl Partition {
     /// The current wait, extended to an event. If there is none, it begins at that event.
     fn wait_until(&self, Cause { now, machine }: Cause) -> Outage {
         let from = self.current.map_or(now, |outage| outage.from);
-        Outage { partition: self.name, producer: machine, from, until: now }
+        Outage { partition: self.name, producer: machine, from, until: now, is_acknowledged: false }
     }
 
     /// Continues the suspended wait, if the send at `sent_at` came soon after it.
@@ -607,8 +637,8 @@ impl Partition {
     }
 
     /// Ends the current wait, and keeps it if it is long enough to be an outage.
-    fn end_wait(&mut self, cause: Cause) {
-        let outage = self.wait_until(cause);
+    fn end_wait(&mut self, cause: Cause, is_acknowledged: bool) {
+        let outage = Outage { is_acknowledged, ..self.wait_until(cause) };
         self.current = None;
         if outage.length() > self.limit {
             self.outages.push(outage);

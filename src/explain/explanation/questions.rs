@@ -9,6 +9,7 @@ use faultline_checker::{Ruling, RunOutcome, Setting};
 use faultline_scenario::{Side, Variant};
 use faultline_statement::Mode;
 use faultline_timeline::records::Fate;
+use faultline_timeline::writes::OUTAGE_BEYOND;
 use faultline_trace::TraceKind;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -227,6 +228,10 @@ impl IndexedRun<'_> {
                     let entries = self.account.entries.iter().filter(|entry| {
                         entry.kind == kind && longest.iter().any(|it| it.scope == entry.scope)
                     });
+
+                    // A shorter entry is only the rest of an outage that a longer one has covered.
+                    let shortest_ms = OUTAGE_BEYOND.as_millis() as u64;
+                    let entries = entries.filter(|entry| entry.amount() >= shortest_ms);
                     let entries = entries.sorted_by_key(|entry| Reverse(entry.amount()));
                     for entry in entries.take(OUTAGES_MAX) {
                         all.extend(self.tell_shares(&[entry]));

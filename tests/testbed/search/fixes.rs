@@ -54,6 +54,29 @@ fn a_weaker_guarantee_is_a_trade_unless_the_file_expects_that_guarantee() {
 }
 
 #[test]
+fn more_retries_warn_of_duplicates_only_without_idempotence() {
+    for is_idempotent in [false, true] {
+        let text = format!(
+            "# The retries end before the new leader is known.
+            topic = [{{ name = 't', replication-factor = 3 }}]
+            fault = [{{ at = '1s', do = 'crash', target = 'leader(t-0)', for = '15s' }}]
+            expect.'*' = {{ failed = 0 }}
+            [[workload]]
+            kind = 'produce'
+            topic = 't'
+            client = 'sarama'
+            records = 10
+            rate = 2
+            acks = 'all'
+            config = {{ 'enable.idempotence' = {is_idempotent}, 'Net.MaxOpenRequests' = 1 }}"
+        );
+        let answer = printed(&investigated(&text, 0));
+        assert!(answer.contains("Fix --set Producer.Retry.Max="), "{answer}");
+        assert_eq!(answer.contains("Without idempotence"), !is_idempotent, "{answer}");
+    }
+}
+
+#[test]
 fn the_retries_of_kafkajs_reorder_by_a_rule_of_their_own() {
     let text = "# A leader moves while sends overlap.
         topic = [{ name = 't', replication-factor = 3 }]

@@ -1,13 +1,15 @@
 //! Harm to producers: sends without an acknowledgement, and the times in which none came.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use faultline_config::Acks;
 use faultline_protocol::topic_of;
 use faultline_scenario::Workload;
+use faultline_timeline::End;
 use faultline_timeline::records::Outcome;
-use faultline_timeline::writes::Outage;
-use faultline_timeline::{End, Moment};
+use faultline_timeline::writes::Chain;
+use faultline_world::Time;
 use rustc_hash::FxHashSet;
 
 use super::List;
@@ -72,11 +74,14 @@ impl List<'_> {
             self.measure(topic, &[Harm::WriteOutage]);
         }
 
-        for outages in self.outcome.timeline.outages_of_producers() {
-            let scope = Scope::of_partition(outages[0].partition);
-            for parts in joined(&outages) {
-                let extent = Extent::Waits(parts);
-                self.entries.push(Harmed { extent, ..Harmed::new(Harm::WriteOutage, scope) });
+        for outages in self.outcome.timeline.write_outages() {
+            let scope = Scope::of_partition(outages[0].0[0].partition);
+            for (index, chain) in outages.iter().enumerate() {
+                let parts = parts_within(chain, own_time(&outages, index));
+                if !parts.is_empty() {
+                    let extent = Extent::Waits(parts);
+                    self.entries.push(Harmed { extent, ..Harmed::new(Harm::WriteOutage, scope) });
+                }
             }
         }
     }
@@ -100,24 +105,28 @@ impl List<'_> {
     }
 }
 
-/// Joins the outages of producers that overlap, and gives each moment to the first that waits.
-/// `outages` are those of one partition, in the order of their starts.
-fn joined(outages: &[Outage]) -> Vec<Vec<(Period, Waiter)>> {
-    let mut all: Vec<Vec<(Period, Waiter)>> = Vec::new();
-    let mut reached = Moment::default();
-    for outage in outages {
-        // Two outages that only touch have an acknowledgement between them.
-        if outage.from >= reached {
-            all.push(Vec::new());
-        }
+/// The time of one of a partition's outages that no longer one covers. So the longest stays whole,
+/// and their sum counts no moment twice. It is empty if longer ones cover it all.
+fn own_time(outages: &[Chain], index: usize) -> Range<Time> {
+    let own = &outages[index];
+    let earlier = outages[..index].iter().rev().take_while(|it| it.until() > own.from());
+    let later = outages[index + 1..].iter().take_while(|it| it.from() < own.until());
 
-        let period = Period { from: outage.from.at.max(reached.at), until: outage.until.at };
-        if period.from < period.until {
-            all.last_mut()
-                .expect("the first one begins it")
-                .push((period, Waiter::Producer(*outage)));
+    let ends = earlier.filter(|it| it.length() >= own.length()).map(|it| it.until().at);
+    let starts = later.filter(|it| it.length() > own.length()).map(|it| it.from().at);
+    ends.fold(own.from().at, Ord::max)..starts.fold(own.until().at, Ord::min)
+}
+
+/// Gives each moment of an outage within some `time` to the first producer that waits.
+fn parts_within(chain: &Chain, time: Range<Time>) -> Vec<(Period, Waiter)> {
+    let mut parts = Vec::new();
+    let mut from = time.start;
+    for outage in &chain.0 {
+        let until = outage.until.at.min(time.end);
+        if from < until {
+            parts.push((Period { from, until }, Waiter::Producer(*outage)));
+            from = until;
         }
-        reached = reached.max(outage.until);
     }
-    all
+    parts
 }

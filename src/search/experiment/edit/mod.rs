@@ -7,7 +7,7 @@ pub mod schedule;
 use std::hash::Hash;
 
 pub use faultline_scenario::edit::{Edit, Place, tables};
-use faultline_scenario::{Expectation, Scenario, Variant, expect_table, with_overrides};
+use faultline_scenario::{Expectation, Scenario, Variant, Workload, expect_table, with_overrides};
 use faultline_verdict::Text;
 use indexmap::IndexSet;
 use itertools::Itertools as _;
@@ -203,11 +203,19 @@ impl Change {
         without_repeats(parts)
     }
 
-    pub fn caveats(&self, variant: &Variant) -> Vec<&'static str> {
-        let note = |edit: &Edit| edit.clients(variant).find_map(|client| client.note(&edit.key));
-        let of_edits = self.all_edits().flat_map(|edit| edit.caveat.into_iter().chain(note(edit)));
+    pub fn caveats(&self, changed: &Variant) -> Vec<&'static str> {
+        let note = |edit: &Edit| edit.clients(changed).find_map(|client| client.note(&edit.key));
+        let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, changed));
+        let of_edits = self.all_edits().flat_map(|edit| own(edit).into_iter().chain(note(edit)));
         without_repeats(of_edits.chain(self.procedure.iter().flat_map(Procedure::caveats).copied()))
     }
+}
+
+/// Whether the caveat of an edit holds in the scenario that has the whole change.
+fn applies(caveat: &str, edit: &Edit, changed: &Variant) -> bool {
+    let clients = changed.workloads.iter().filter(|it| edit.is_meant_for(it));
+    let mut writers = clients.filter_map(Workload::writer_config);
+    caveat != "retry-repeats" || writers.any(|it| !it.enable_idempotence || it.reuses_sequences())
 }
 
 /// Adds the groups or the topics that an edit changes, unless those are all.

@@ -153,8 +153,9 @@ impl Search<'_, '_> {
 
     fn fix(&self, attempt: &Attempt, kind: FixKind, costs: Vec<Effect>, calm: CalmPrice) -> Fix {
         let FailingRun { file, report, lead, .. } = *self.failing;
-        let mut caveats = attempt.parts.change(file.variant()).caveats(file.variant());
-        if stays_at_least_once(&attempt.edited.scenario.variants[0], report, lead.harm) {
+        let changed = &attempt.edited.scenario.variants[0];
+        let mut caveats = attempt.parts.change(file.variant()).caveats(changed);
+        if stays_at_least_once(changed, report, lead.harm) {
             caveats.push("at-least-once");
         }
 

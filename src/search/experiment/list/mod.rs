@@ -166,8 +166,7 @@ impl List<'_> {
 
     /// The list without its price, which takes further runs.
     fn so_far(&self) -> Option<SettingsList> {
-        let Edited { name, set, variant, text, .. } = self.edited()?;
-        let own = self.file.variant();
+        let Edited { name, set, variant, text, scenario, .. } = self.edited()?;
         Some(SettingsList {
             change: name,
             set,
@@ -175,7 +174,7 @@ impl List<'_> {
             steps: self.parts.steps(&self.file.own),
             calm: CalmPrice::default(),
             needs_short_faults: false,
-            caveats: self.parts.change(own).caveats(own),
+            caveats: self.parts.change(self.file.variant()).caveats(&scenario.variants[0]),
             confirmation: None,
             scenario: text,
         })
