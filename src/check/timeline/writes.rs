@@ -461,8 +461,7 @@ impl Writes {
             self.change(cause, Target::Topic(topic), |demand| demand.has_failed = false);
         }
 
-        self.partitions[partition].acknowledged_at = Some(cause.now.at);
-        self.partitions[partition].end_wait(cause, true);
+        self.partitions[partition].acknowledge(cause);
         self.change(cause, Target::Partition(partition), |demand| demand.has_failed = false);
         if self.topics[topic].has_doubts {
             self.end_failures_beside(cause, partition);
@@ -521,7 +520,7 @@ impl Writes {
             if partition.demand.exists() || self.topics[partition.topic].demand.exists() {
                 partition.current = Some(partition.wait_until(cause));
             } else {
-                partition.end_wait(cause, false);
+                partition.end_wait(cause);
             }
         }
     }
@@ -636,9 +635,20 @@ impl Partition {
         }
     }
 
+    /// Ends the current wait, unless the end of the acknowledged send has just done so.
+    fn acknowledge(&mut self, cause: Cause) {
+        self.acknowledged_at = Some(cause.now.at);
+        self.end_wait(cause);
+        if let Some(last) = self.outages.last_mut()
+            && last.until == cause.now
+        {
+            last.is_acknowledged = true;
+        }
+    }
+
     /// Ends the current wait, and keeps it if it is long enough to be an outage.
-    fn end_wait(&mut self, cause: Cause, is_acknowledged: bool) {
-        let outage = Outage { is_acknowledged, ..self.wait_until(cause) };
+    fn end_wait(&mut self, cause: Cause) {
+        let outage = self.wait_until(cause);
         self.current = None;
         if outage.length() > self.limit {
             self.outages.push(outage);

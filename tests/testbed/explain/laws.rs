@@ -343,6 +343,29 @@ fn the_wait_of_a_run_is_the_worst_of_its_topics_or_groups_and_its_count_is_their
 }
 
 #[test]
+fn if_every_send_is_acknowledged_no_write_outage_outlasts_the_slowest_one() {
+    const SLOW: &str = "[[fault]]\nat = '1s'\ndo = 'delay'\nfrom = 'brokers'\nto = 'brokers'\n\
+                        by = '100ms'\nfor = '30s'\n";
+
+    check(BOTH, 12, |mut service| {
+        service.faults.clear();
+        service.tolerate.clear();
+        let scenario = faultline_scenario::parse("slow", "", &(service.text() + SLOW)).unwrap();
+        let metrics = CheckedRun::with_metrics(&scenario, 0, &outcome_of(&scenario)).metrics;
+
+        let outage_ms = metrics.shown(Metric::WriteOutage);
+        let is_all_acked = metrics.shown(Metric::Acked) == metrics.shown(Metric::Sent);
+        match metrics.produce_latency_ms.filter(|_| is_all_acked && outage_ms > 0) {
+            Some(latency) if outage_ms as f64 > latency.max => {
+                LawResult::Broken(service, format!("{outage_ms} ms with\n{SLOW}"))
+            }
+            Some(_) => LawResult::Holds,
+            None => LawResult::NotApplicable,
+        }
+    });
+}
+
+#[test]
 fn a_limit_just_below_a_measured_value_fails() {
     check(BOTH, 12, |mut service| {
         let outcome = outcome_of(&service.scenario());

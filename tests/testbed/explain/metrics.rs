@@ -134,6 +134,13 @@ fn the_longest_outage_does_not_add_up_over_faults() {
 }
 
 #[test]
+fn members_that_are_slow_in_turn_have_a_long_total_and_no_long_outage() {
+    let metrics = checked(&fixture("slow-in-turn"), 1).metrics;
+    assert!(metrics.shown(Metric::TotalWriteOutage) > 30_000);
+    assert!((2_000..5_000).contains(&metrics.shown(Metric::WriteOutage)));
+}
+
+#[test]
 fn no_other_producer_hides_an_outage() {
     for topic in ["t", "other"] {
         for keys in [

@@ -203,6 +203,7 @@ impl Change {
         without_repeats(parts)
     }
 
+    /// `changed` is the variant with this change.
     pub fn caveats(&self, changed: &Variant) -> Vec<&'static str> {
         let note = |edit: &Edit| edit.clients(changed).find_map(|client| client.note(&edit.key));
         let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, changed));

@@ -167,27 +167,30 @@ impl Sends {
 
         let mut worst_sum = Duration::ZERO;
         let mut longest = Duration::ZERO;
-        for of_partition in outages.into_values() {
-            // Two outages that only touch have an acknowledgement between them.
-            let joined = of_partition.into_iter().sorted_by_key(|outage| outage.start).coalesce(
-                |one, next| {
-                    if next.start < one.end {
-                        Ok(one.start..one.end.max(next.end))
-                    } else {
-                        Err((one, next))
-                    }
-                },
-            );
-            let lengths: Vec<Duration> = joined.map(|outage| run.length(outage)).collect();
+        for mut of_partition in outages.into_values() {
+            of_partition.sort_by_key(|(events, _)| events.start);
 
-            worst_sum = worst_sum.max(lengths.iter().sum());
-            longest = lengths.into_iter().fold(longest, Duration::max);
+            let mut sum = Duration::ZERO;
+            let (mut start, mut reached, mut was_acknowledged) = (0, 0, true);
+            for (events, is_acknowledged) in of_partition {
+                if events.end <= reached {
+                    continue;
+                }
+                if was_acknowledged || events.start >= reached {
+                    start = events.start;
+                }
+
+                sum += run.length(events.start.max(reached)..events.end);
+                longest = longest.max(run.length(start..events.end));
+                (reached, was_acknowledged) = (events.end, is_acknowledged);
+            }
+            worst_sum = worst_sum.max(sum);
         }
         (worst_sum.as_millis() as u64, longest.as_millis() as u64)
     }
 
-    /// The outages of one producer in each partition.
-    fn outages(&self, run: &CompleteRun<'_>, producer: Name) -> Vec<(Place, Range<usize>)> {
+    /// The outages of one producer in each partition. Each says whether an acknowledgement ended it.
+    fn outages(&self, run: &CompleteRun<'_>, producer: Name) -> Vec<(Place, (Range<usize>, bool))> {
         let acks = |place: Place| self.acks.get(&(producer, place)).map_or(&[][..], Vec::as_slice);
         let own = &self.waits[&producer];
         let failures = own.iter().filter(|wait| wait.has_failed && wait.place.partition.is_some());
@@ -257,7 +260,8 @@ impl Sends {
 
             for stretch in run.stretches(ranges, acks(partition)) {
                 if run.length(stretch.clone()) > limit {
-                    all.push((partition, stretch));
+                    let is_acknowledged = acks(partition).binary_search(&stretch.end).is_ok();
+                    all.push((partition, (stretch, is_acknowledged)));
                 }
             }
         }
