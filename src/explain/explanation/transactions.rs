@@ -6,8 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use faultline_account::Period;
 use faultline_checker::Violation;
 use faultline_checker::violation::ViolationKind;
+use faultline_config::Trait;
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_for};
 use faultline_protocol::observe::{EndedBy, LogEvent, Observation, ReplicaEvent, TransactionEvent};
+use faultline_protocol::topic_of;
+use faultline_scenario::Workload;
 use faultline_statement::{Fact, Mode, Role};
 use faultline_trace::{Awaited, OperationError, TraceKind, TransactionCall};
 use faultline_world::Time;
@@ -77,6 +80,15 @@ impl IndexedRun<'_> {
         let all = &self.transactions().all;
         let earlier = &all[..all.partition_point(|it| it.began() < at)];
         earlier.iter().rfind(|it| self.machine(it.began()) == self.machine(at))
+    }
+
+    /// The send of the copy of a record at an offset, if its transaction was aborted.
+    pub(crate) fn aborted_send(&self, partition: Name, value: u64, offset: i64) -> Option<usize> {
+        let copy = self.copy(partition, value, Some(offset))?;
+        let sent = self.send(partition, value, copy.event.0)?.sent;
+        let decision = self.fact(self.transaction_at(sent)?.decided?)?;
+        let is_abort = matches!(decision, Fact::TransactionDecided { is_commit: false, .. });
+        if is_abort { Some(sent) } else { None }
     }
 
     /// Whether a transaction timed out while its member processed records, and nothing else kept
@@ -347,6 +359,26 @@ impl ExplanationBuilder<'_, '_> {
                 explanation.note_transaction(transaction);
             }
         });
+    }
+
+    /// Decides who could read the aborted copy of a record at an offset.
+    pub fn decide_aborted_copy(&mut self, value: u64, offset: i64) -> Option<Mode> {
+        let (run, partition) = (self.run, self.partition);
+        let sent = run.aborted_send(partition, value, offset)?;
+
+        let clients = run.variant.workloads.iter().filter(|it| it.has_topic(topic_of(&partition)));
+        let mut readers = clients
+            .filter(|client| client.consumer_config().is_some() && client.sharing().is_none());
+        let returns_aborted =
+            |reader: &Workload| reader.client().is_some_and(|it| it.is(Trait::ReturnsAborted));
+        let reader = readers.find(|it| !it.reads_committed() || returns_aborted(it))?;
+
+        self.note_transaction_of(sent);
+        if returns_aborted(reader) {
+            return Some(Mode::ClientReturnsAborted);
+        }
+        self.note_client_setting(Name::of(&reader.name), "isolation.level");
+        Some(Mode::AbortedRecordsRead)
     }
 
     /// Decides why the transaction of a send ended, although its application did not want that.

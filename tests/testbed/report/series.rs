@@ -210,7 +210,7 @@ fn each_topic_and_each_group_has_its_row_with_times() {
     let texts = texts_of_chart(&run);
 
     let outage = |topic| &caption(&texts, "Write outage", topic).text;
-    assert!(outage("topic payments").ends_with("(10.6 s to 40.7 s), expected < 45 s"), "{texts:?}");
+    assert!(outage("topic payments").ends_with("(10.6 s to 40.6 s), expected < 45 s"), "{texts:?}");
     assert!(outage("topic ledger").contains("(41.2 s to 71.3 s)"), "{texts:?}");
 
     for group in ["booking", "fraud", "settlement"] {

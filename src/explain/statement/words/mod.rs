@@ -208,6 +208,15 @@ impl Language {
     ) -> Option<String> {
         let message = self.bundle().get_message(&format!("mode-{}", mode.name()))?;
 
+        // The texts know one partition. The cause of a stage's output can be in its input.
+        let is_elsewhere = |statement: &Statement| match statement.fact {
+            Fact::Placed { partition, .. } => place["partition"] != *partition,
+            _ => false,
+        };
+        if statements.iter().any(is_elsewhere) {
+            return None;
+        }
+
         // Going backwards lets the first statement of each kind overwrite the later ones.
         let mut settings = Vec::new();
         for statement in statements.iter().rev() {

@@ -203,20 +203,26 @@ impl Change {
         without_repeats(parts)
     }
 
-    /// `changed` is the variant with this change.
-    pub fn caveats(&self, changed: &Variant) -> Vec<&'static str> {
-        let note = |edit: &Edit| edit.clients(changed).find_map(|client| client.note(&edit.key));
-        let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, changed));
+    /// It takes the variant without and with this change.
+    pub fn caveats(&self, [variant, changed]: [&Variant; 2]) -> Vec<&'static str> {
+        let note = |edit: &Edit| edit.clients(variant).find_map(|client| client.note(&edit.key));
+        let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, [variant, changed]));
         let of_edits = self.all_edits().flat_map(|edit| own(edit).into_iter().chain(note(edit)));
         without_repeats(of_edits.chain(self.procedure.iter().flat_map(Procedure::caveats).copied()))
     }
 }
 
 /// Whether the caveat of an edit holds in the scenario that has the whole change.
-fn applies(caveat: &str, edit: &Edit, changed: &Variant) -> bool {
-    let clients = changed.workloads.iter().filter(|it| edit.is_meant_for(it));
+fn applies(caveat: &str, edit: &Edit, [variant, changed]: [&Variant; 2]) -> bool {
+    if caveat != "retry-repeats" {
+        return true;
+    }
+
+    let reached = variant.workloads.iter().filter(|it| edit.is_meant_for(it));
+    let names = reached.map(|client| &client.name).collect_vec();
+    let clients = changed.workloads.iter().filter(|client| names.contains(&&client.name));
     let mut writers = clients.filter_map(Workload::writer_config);
-    caveat != "retry-repeats" || writers.any(|it| !it.enable_idempotence || it.reuses_sequences())
+    writers.any(|config| !config.enable_idempotence || config.reuses_sequences())
 }
 
 /// Adds the groups or the topics that an edit changes, unless those are all.

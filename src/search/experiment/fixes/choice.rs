@@ -154,7 +154,7 @@ impl Search<'_, '_> {
     fn fix(&self, attempt: &Attempt, kind: FixKind, costs: Vec<Effect>, calm: CalmPrice) -> Fix {
         let FailingRun { file, report, lead, .. } = *self.failing;
         let changed = &attempt.edited.scenario.variants[0];
-        let mut caveats = attempt.parts.change(file.variant()).caveats(changed);
+        let mut caveats = attempt.parts.change(file.variant()).caveats([file.variant(), changed]);
         if stays_at_least_once(changed, report, lead.harm) {
             caveats.push("at-least-once");
         }

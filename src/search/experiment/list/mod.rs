@@ -167,6 +167,7 @@ impl List<'_> {
     /// The list without its price, which takes further runs.
     fn so_far(&self) -> Option<SettingsList> {
         let Edited { name, set, variant, text, scenario, .. } = self.edited()?;
+        let own = self.file.variant();
         Some(SettingsList {
             change: name,
             set,
@@ -174,7 +175,7 @@ impl List<'_> {
             steps: self.parts.steps(&self.file.own),
             calm: CalmPrice::default(),
             needs_short_faults: false,
-            caveats: self.parts.change(self.file.variant()).caveats(&scenario.variants[0]),
+            caveats: self.parts.change(own).caveats([own, &scenario.variants[0]]),
             confirmation: None,
             scenario: text,
         })

@@ -831,6 +831,34 @@ fn a_forgotten_transaction_is_not_blamed_on_the_loss_of_another() {
 }
 
 #[test]
+fn a_duplicate_behind_a_transactional_stage_is_blamed_on_its_reader() {
+    for mut case in cases(2, 12) {
+        let (client, mode) = case.alternate(&[
+            ("java", Mode::AbortedRecordsRead),
+            ("kafka-go", Mode::ClientReturnsAborted),
+            ("sarama", Mode::AbortedRecordsRead),
+        ]);
+        let (crash, processing_ms) = (case.draw(4..7), case.draw(200..400));
+
+        case.topic("in", 1);
+        case.topic("out", 1);
+        case.producer("in", 40).with("rate = 1000");
+        case.member("in").processing_ms(processing_ms);
+        case.with(
+            "output = 'out'\ncommit = 'transaction'\nconfig.'auto.offset.reset' = 'earliest'",
+        );
+        case.member("out").with(&format!("client = '{client}'"));
+        case.with("config.'auto.offset.reset' = 'earliest'");
+        case.fault("crash", MEMBER, crash..crash + 2);
+        case.expect("*", "duplicated = 0");
+
+        let played = play(&case.text).investigated();
+        played.assert(played.why() == Some(mode) && !played.answer().contains("at least once"));
+        played.assert(played.offers(FixKind::Fix, ""));
+    }
+}
+
+#[test]
 fn a_key_that_moves_is_blamed_on_the_partitioner_only_if_that_has_no_hash() {
     for mut case in cases(3, 30) {
         let client = case.alternate(&["kafka-go", "java", "librdkafka"]);

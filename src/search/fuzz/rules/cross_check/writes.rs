@@ -189,7 +189,7 @@ impl Sends {
         (worst_sum.as_millis() as u64, longest.as_millis() as u64)
     }
 
-    /// The outages of one producer in each partition. Each says whether an acknowledgement ended it.
+    /// The outages of one producer in each partition, and whether acknowledgements ended them.
     fn outages(&self, run: &CompleteRun<'_>, producer: Name) -> Vec<(Place, (Range<usize>, bool))> {
         let acks = |place: Place| self.acks.get(&(producer, place)).map_or(&[][..], Vec::as_slice);
         let own = &self.waits[&producer];
