@@ -88,6 +88,36 @@ fn more_replicas_come_before_an_fsync_and_need_more_brokers() {
     assert_eq!(fix(&report), Some("brokers=3 and replication-factor=3"));
 }
 
+/// Their spellings have millions of combinations.
+#[test]
+fn each_of_many_settings_gets_its_own_shortest_argument() {
+    use crate::edit::{Change, Edit, Place};
+
+    let text = "# Two topics.
+        topic = [{ name = 'a', replication-factor = 3 }, { name = 'b', replication-factor = 3 }]
+        workload = [
+            { kind = 'produce', topic = 'a', records = 1, acks = 'all' },
+            { kind = 'produce', topic = 'b', records = 1, acks = 'all' },
+        ]";
+    let keys = "batch.size buffer.memory delivery.timeout.ms max.block.ms max.request.size retries \
+                metadata.max.age.ms connections.max.idle.ms reconnect.backoff.max.ms \
+                retry.backoff.max.ms metadata.max.idle.ms";
+    let edit = |key: &str, topics: &[&str]| Edit {
+        topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
+        ..Edit::new(Place::Producer, key, "200000")
+    };
+
+    let mut edits = Vec::from_iter(keys.split(' ').map(|key| edit(key, &["a"])));
+    edits.push(edit("socket.connection.setup.timeout.max.ms", &["a", "b"]));
+    let scenario = faultline_scenario::parse("case", "", text).unwrap();
+    let edited = File::new(&scenario, 0, text).edited(&Change::of(edits), false).unwrap();
+
+    let set = edited.set.unwrap();
+    let (last, of_one_topic) = set.split_last().unwrap();
+    assert_eq!(of_one_topic.iter().filter(|it| it.starts_with("topic(a).")).count(), 11, "{set:?}");
+    assert!(!last.starts_with("topic("), "{set:?}");
+}
+
 #[test]
 fn a_file_may_begin_with_the_table_that_a_fix_replaces() {
     let crash = fault("3s", "power-loss", "leader(orders-0)", "1s");

@@ -137,18 +137,38 @@ impl<'a> File<'a> {
         change: &Change,
         wanted: &Variant,
     ) -> Option<(Vec<String>, Scenario, usize)> {
-        let mut spellings = Vec::new();
-        for (_, edits) in &change.edits.iter().chunk_by(|edit| &edit.key) {
-            spellings.push(arguments_for(&edits.collect_vec(), self.variant()));
+        let of_keys = change.edits.chunk_by(|one, next| one.key == next.key).collect_vec();
+        let mut arguments = Vec::new();
+        for (nth, edits) in of_keys.iter().enumerate() {
+            // One setting may be valid only with another, so each is tried on a text with the rest.
+            let others = [&of_keys[..nth], &of_keys[nth + 1..]].concat().concat();
+            let text = self.text_with(&Change::of(others), &[]);
+            let is_right = |set: &&Vec<String>| {
+                text.as_ref().is_some_and(|text| self.overridden(text, set, wanted).is_some())
+            };
+
+            // The rest may depend on it, as replicas do on brokers. The whole is checked below.
+            let ways = arguments_for(edits, self.variant());
+            arguments.extend_from_slice(ways.iter().find(is_right).unwrap_or(&ways[0]));
         }
 
-        spellings.into_iter().multi_cartesian_product().find_map(|arguments| {
-            let set = without_repeats(arguments.concat());
-            let (_, whole) = with_overrides(self.whole, self.text, &set).ok()?;
-            let whole = whole.with_secrets(&self.own.secrets());
-            let index = whole.variants.iter().position(|variant| is_same(variant, wanted))?;
-            Some((set, whole, index))
-        })
+        let set = without_repeats(arguments);
+        let (whole, index) = self.overridden(self.text, &set, wanted)?;
+        Some((set, whole, index))
+    }
+
+    /// The scenario of a text with some arguments of `--set`, if it has the `wanted` variant. It
+    /// also returns the index of that.
+    fn overridden(
+        &self,
+        text: &str,
+        set: &[String],
+        wanted: &Variant,
+    ) -> Option<(Scenario, usize)> {
+        let (_, whole) = with_overrides(self.whole, text, set).ok()?;
+        let whole = whole.with_secrets(&self.own.secrets());
+        let index = whole.variants.iter().position(|variant| is_same(variant, wanted))?;
+        Some((whole, index))
     }
 }
 
@@ -335,7 +355,7 @@ pub(crate) fn add_fault(document: &mut DocumentMut, fault: Table) -> Option<()> 
 
 /// The ways to give some edits of one key to `--set`, the most natural first. A key without a
 /// prefix changes all places that have it.
-fn arguments_for(edits: &[&Edit], variant: &Variant) -> Vec<Vec<String>> {
+fn arguments_for(edits: &[Edit], variant: &Variant) -> Vec<Vec<String>> {
     let natural = edits.iter().flat_map(|edit| spellings(edit, variant)).collect();
 
     let mut prefixed = Vec::new();
