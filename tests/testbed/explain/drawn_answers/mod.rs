@@ -850,6 +850,7 @@ fn a_duplicate_behind_a_transactional_stage_is_blamed_on_its_reader() {
         case.member("out").with(&format!("client = '{client}'"));
         case.with("config.'auto.offset.reset' = 'earliest'");
         case.fault("crash", MEMBER, crash..crash + 2);
+        case.with(&format!("when = '{MEMBER}.has-open-transaction'"));
         case.expect("*", "duplicated = 0");
 
         let played = play(&case.text).investigated();
