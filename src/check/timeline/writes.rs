@@ -5,7 +5,8 @@
 //! as wrk2 does: a `send()` that blocks or fails at once is time without writes too.
 //!
 //! - If a producer stops waiting without an acknowledgement, another that waits continues its
-//!   outage. Producers that are only slow in turn have no long outage together.
+//!   outage, up to the next acknowledgement. Producers that are only slow in turn have no long
+//!   outage together.
 //! - A send without a partition counts for all partitions of its topic. If it fails so, it counts
 //!   until the next acknowledgement in that topic.
 //! - A failed send also counts until its producer's next acknowledgement in the topic, because the
@@ -41,7 +42,7 @@ pub const OUTAGE_BEYOND: Duration = Duration::from_secs(1);
 /// After a longer time without a send, a failure says nothing about the time before it.
 pub const FAILS_AGAIN_WITHIN: Duration = Duration::from_secs(10);
 
-/// A time in which an application wanted to write to a partition, and nothing was acknowledged
+/// A time in which an application wanted to write to a partition, and got no acknowledgement
 /// there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outage {
@@ -635,7 +636,7 @@ impl Partition {
         }
     }
 
-    /// Ends the current wait, unless the end of the acknowledged send has just done so.
+    /// Marks the outage that an acknowledgement ends. The end of its send may have closed it first.
     fn acknowledge(&mut self, cause: Cause) {
         self.acknowledged_at = Some(cause.now.at);
         self.end_wait(cause);

@@ -280,7 +280,7 @@ impl ExplanationBuilder<'_, '_> {
         self.apply_ruling(ruling, mode.or(allowed))
     }
 
-    /// A copy of an aborted transaction is the cause only if no two others are left.
+    /// A copy of an aborted transaction is the cause only if fewer than two other copies exist.
     fn decide_duplicate(&mut self, value: u64, offsets: &[i64]) -> Option<Mode> {
         let (run, partition) = (self.run, self.partition);
         self.draft.value = Some(value);
@@ -288,17 +288,14 @@ impl ExplanationBuilder<'_, '_> {
         let (aborted, kept): (Vec<i64>, Vec<i64>) = offsets
             .iter()
             .partition(|offset| run.aborted_send(partition, value, **offset).is_some());
-        let shown = if kept.len() < 2 { offsets } else { &kept };
+        let needs_aborted = kept.len() < 2;
+        let shown = if needs_aborted { offsets } else { &kept };
         let copies = shown.iter().take(2).filter_map(|at| self.note_stored(value, Some(*at)));
         let second = copies.max_by_key(|copy| copy.event)?;
         self.draft.offset = Some(second.offset.0);
 
-        if kept.len() < 2
-            && let Some(mode) = self.decide_aborted_copy(value, aborted[0])
-        {
-            return Some(mode);
-        }
-        self.decide_sent_again(value, &second, Mode::RetryWithoutIdempotence)
+        let mode = if needs_aborted { self.decide_aborted_copy(value, aborted[0]) } else { None };
+        mode.or_else(|| self.decide_sent_again(value, &second, Mode::RetryWithoutIdempotence))
     }
 
     fn decide_by_evidence(&mut self, anomaly: Anomaly, case: &Evidence) -> Option<Mode> {

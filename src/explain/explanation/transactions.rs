@@ -361,17 +361,25 @@ impl ExplanationBuilder<'_, '_> {
         });
     }
 
-    /// Decides who could read the aborted copy of a record at an offset.
+    /// Decides who has read the aborted copy of a record at an offset.
     pub fn decide_aborted_copy(&mut self, value: u64, offset: i64) -> Option<Mode> {
         let (run, partition) = (self.run, self.partition);
         let sent = run.aborted_send(partition, value, offset)?;
 
-        let clients = run.variant.workloads.iter().filter(|it| it.has_topic(topic_of(&partition)));
-        let mut readers = clients
-            .filter(|client| client.consumer_config().is_some() && client.sharing().is_none());
         let returns_aborted =
             |reader: &Workload| reader.client().is_some_and(|it| it.is(Trait::ReturnsAborted));
-        let reader = readers.find(|it| !it.reads_committed() || returns_aborted(it))?;
+        let may_see_it = |client: &&Workload| {
+            let is_reader = client.consumer_config().is_some() && client.sharing().is_none();
+            is_reader
+                && client.has_topic(topic_of(&partition))
+                && (!client.reads_committed() || returns_aborted(client))
+        };
+
+        // Only a member of a group has deliveries.
+        let mut deliveries = run.outcome.timeline.deliveries().iter();
+        let delivery = deliveries.find(|it| it.partition == partition && it.offset == offset);
+        let member = delivery.and_then(|it| run.workload(it.machine));
+        let reader = member.into_iter().chain(&run.variant.workloads).find(may_see_it)?;
 
         self.note_transaction_of(sent);
         if returns_aborted(reader) {

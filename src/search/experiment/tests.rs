@@ -101,7 +101,7 @@ fn each_of_many_settings_gets_its_own_shortest_argument() {
         ]";
     let keys = "batch.size buffer.memory delivery.timeout.ms max.block.ms max.request.size retries \
                 metadata.max.age.ms connections.max.idle.ms reconnect.backoff.max.ms \
-                retry.backoff.max.ms metadata.max.idle.ms";
+                retry.backoff.max.ms reconnect.backoff.ms";
     let edit = |key: &str, topics: &[&str]| Edit {
         topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
         ..Edit::new(Place::Producer, key, "200000")

@@ -105,8 +105,8 @@ impl List<'_> {
     }
 }
 
-/// The time of one of a partition's outages that no longer one covers. So the longest stays whole,
-/// and their sum counts no moment twice. It is empty if longer ones cover it all.
+/// The part of an outage that is not covered by a longer one of its partition, which may be empty.
+/// So the longest stays whole, and their sum counts no moment twice.
 fn own_time(outages: &[Chain], index: usize) -> Range<Time> {
     let own = &outages[index];
     let earlier = outages[..index].iter().rev().take_while(|it| it.until() > own.from());

@@ -208,13 +208,13 @@ impl Language {
     ) -> Option<String> {
         let message = self.bundle().get_message(&format!("mode-{}", mode.name()))?;
 
-        // The texts know one partition. The cause of a stage's output can be in its input.
-        let is_elsewhere = |statement: &Statement| match statement.fact {
-            Fact::Placed { partition, .. } => place["partition"] != *partition,
-            _ => false,
-        };
-        if statements.iter().any(is_elsewhere) {
-            return None;
+        // The cause of a stage's output can be in its input, where the record has another offset.
+        for statement in statements {
+            if let Fact::Placed { partition, .. } = statement.fact
+                && place["partition"] != *partition
+            {
+                place = json!({ "partition": partition });
+            }
         }
 
         // Going backwards lets the first statement of each kind overwrite the later ones.

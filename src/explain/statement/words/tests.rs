@@ -212,3 +212,18 @@ fn a_failed_check_keeps_its_evidence_in_chinese() {
     let text = Language::Chinese.fact(&failed);
     assert!(text.ends_with("原始诊断：`'poll' returned offset 7`。"), "{text}");
 }
+
+#[test]
+fn a_mode_that_was_seen_in_an_input_does_not_name_the_offsets_of_the_output() {
+    let by = faultline_protocol::Placement::Committed;
+    let fact = Fact::Placed { partition: "in-0".into(), offset: 7, by, is_shared: false };
+    let anchor = serde_json::from_value(json!({ "event": 1, "at_ms": 0, "machine": "consumer-1" }));
+    let statements = [Statement { fact, role: Role::Cause, anchor: Some(anchor.unwrap()) }];
+
+    let seen = |partition: &str| {
+        let place = json!({ "partition": partition, "offsets": "offset 9" });
+        Language::English.mode_seen(Mode::RebalanceBeforeCommit, &statements, place)
+    };
+    assert!(seen("in-0").unwrap().contains("took in-0 from its owner before offset 9"));
+    assert_eq!(seen("out-0"), None);
+}

@@ -13,6 +13,7 @@ use itertools::Itertools as _;
 
 use super::Rank;
 use super::seen::{Seen, above, below, roomier, rounded_down, when};
+use crate::edit::RETRY_REPEATS;
 use crate::edit::schedule;
 use crate::edit::schedule::Procedure;
 use crate::edit::{Edit, Place};
@@ -277,7 +278,7 @@ pub(super) fn candidate_edit(candidate_kind: CandidateKind) -> CandidateEdit {
                 let most = if has_sarama { SARAMA_RETRIES_MAX } else { i32::MAX as u32 };
                 when(it.producer()?.retries < most, most)
             })
-            .but("retry-repeats"),
+            .but(RETRY_REPEATS),
         ]),
         LongerDeliveryTimeout => Rows(vec![
             row(Producer, "delivery.timeout.ms", |it| {

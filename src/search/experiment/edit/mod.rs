@@ -16,6 +16,9 @@ use toml_edit::{Array, DocumentMut, Item, Table, TableLike, Value, value};
 
 use self::schedule::Procedure;
 
+/// The caveat of more retries, which holds only for a producer without idempotence.
+pub(crate) const RETRY_REPEATS: &str = "retry-repeats";
+
 /// The user's file, and the variant under test.
 pub(crate) struct File<'a> {
     whole: &'a Scenario,
@@ -147,7 +150,7 @@ impl<'a> File<'a> {
                 text.as_ref().is_some_and(|text| self.overridden(text, set, wanted).is_some())
             };
 
-            // The rest may depend on it, as replicas do on brokers. The whole is checked below.
+            // The rest may need this key, as replicas need brokers. The whole is checked below.
             let ways = arguments_for(edits, self.variant());
             arguments.extend_from_slice(ways.iter().find(is_right).unwrap_or(&ways[0]));
         }
@@ -223,7 +226,7 @@ impl Change {
         without_repeats(parts)
     }
 
-    /// It takes the variant without and with this change.
+    /// The names of its warnings. It takes the variant without and with this change.
     pub fn caveats(&self, [variant, changed]: [&Variant; 2]) -> Vec<&'static str> {
         let note = |edit: &Edit| edit.clients(variant).find_map(|client| client.note(&edit.key));
         let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, [variant, changed]));
@@ -234,7 +237,7 @@ impl Change {
 
 /// Whether the caveat of an edit holds in the scenario that has the whole change.
 fn applies(caveat: &str, edit: &Edit, [variant, changed]: [&Variant; 2]) -> bool {
-    if caveat != "retry-repeats" {
+    if caveat != RETRY_REPEATS {
         return true;
     }
 
@@ -242,7 +245,7 @@ fn applies(caveat: &str, edit: &Edit, [variant, changed]: [&Variant; 2]) -> bool
     let names = reached.map(|client| &client.name).collect_vec();
     let clients = changed.workloads.iter().filter(|client| names.contains(&&client.name));
     let mut writers = clients.filter_map(Workload::writer_config);
-    writers.any(|config| !config.enable_idempotence || config.reuses_sequences())
+    writers.any(|config| !config.enable_idempotence)
 }
 
 /// Adds the groups or the topics that an edit changes, unless those are all.

@@ -838,24 +838,27 @@ fn a_duplicate_behind_a_transactional_stage_is_blamed_on_its_reader() {
             ("kafka-go", Mode::ClientReturnsAborted),
             ("sarama", Mode::AbortedRecordsRead),
         ]);
-        let (crash, processing_ms) = (case.draw(4..7), case.draw(200..400));
+        let crash = case.draw(4..7);
 
         case.topic("in", 1);
         case.topic("out", 1);
-        case.producer("in", 40).with("rate = 1000");
-        case.member("in").processing_ms(processing_ms);
-        case.with(
-            "output = 'out'\ncommit = 'transaction'\nconfig.'auto.offset.reset' = 'earliest'",
-        );
+        case.producer("in", 20).with("rate = 100");
+        case.member("in").with("output = 'out'\ncommit = 'transaction'");
+        case.with("config.'auto.offset.reset' = 'earliest'");
+
+        // This one could read the aborted copies too, but begins behind them.
+        case.with("[[workload]]\nkind = 'consume'\ntopic = 'out'\ngroup = 'late'").start(20);
         case.member("out").with(&format!("client = '{client}'"));
         case.with("config.'auto.offset.reset' = 'earliest'");
+
         case.fault("crash", MEMBER, crash..crash + 2);
-        case.with(&format!("when = '{MEMBER}.has-open-transaction'"));
+        case.with("[[fault]]\ndo = 'drop-message'\nrequest = 'EndTxn'\ndirection = 'request'");
+        case.with(&format!("at = '0s'\nfor = '{}s'", crash + 1));
         case.expect("*", "duplicated = 0");
 
         let played = play(&case.text).investigated();
         played.assert(played.why() == Some(mode) && !played.answer().contains("at least once"));
-        played.assert(played.offers(FixKind::Fix, ""));
+        played.assert(played.offers(FixKind::Fix, "") && !played.answer().contains("late) starts"));
     }
 }
 

@@ -15,7 +15,7 @@ use super::stage::{IncidentRun, Stage};
 use super::{Incident, Title};
 use crate::own::conditions::Conditions;
 
-/// With so many, one table of 25 misses a harm that one run in three shows in a single rack. Rarer
+/// With seven, one table of 25 misses a harm that one run in three shows in a single rack. Rarer
 /// harm is often missed, so the answer [names the close waits](super::Row::close_waits).
 const REPETITIONS: u32 = 7;
 
@@ -45,8 +45,8 @@ pub(super) fn runs(row: &[Played<'_>], clause: &str, workers: &Workers) -> Vec<I
         let runs_of = |index: usize| Vec::from_iter(row[index].runs.iter().chain(&further[index]));
         let all = Vec::from_iter((0..row.len()).flat_map(runs_of));
 
-        // The failure of a copy may not recur at full size. So it speaks for the other schedules
-        // only if the row is red anyway.
+        // The failure of a copy may not recur at full size. So it ends the repetitions of other
+        // schedules only if the row is red anyway.
         let is_red = all.iter().any(|run| run.trial.status() == Status::Failed);
         let mut open = Vec::from_iter(0..row.len());
         open.retain(|&index| {
