@@ -175,6 +175,15 @@ impl Walk<'_, '_> {
         if self.run.is_share_group(group) {
             return;
         }
+
+        // A session begins with a heartbeat, which a member can send only once it is free again.
+        if let Party::Coordinator(member) = self.party
+            && !self.is_still_awaited()
+            && self.was_held_up(member, ROUTINE)
+        {
+            self.party = Party::Member(member);
+            return;
+        }
         if self.is_about_record_itself(group) {
             self.party = Party::Waiter;
             return;

@@ -217,7 +217,7 @@ fn a_failed_check_keeps_its_evidence_in_chinese() {
 fn a_mode_that_was_seen_in_an_input_does_not_name_the_offsets_of_the_output() {
     let by = faultline_protocol::Placement::Committed;
     let fact = Fact::Placed { partition: "in-0".into(), offset: 7, by, is_shared: false };
-    let anchor = serde_json::from_value(json!({ "event": 1, "at_ms": 0, "machine": "consumer-1" }));
+    let anchor = serde_json::from_value(json!({ "event": 1, "ns": 0, "machine": "consumer-1" }));
     let statements = [Statement { fact, role: Role::Cause, anchor: Some(anchor.unwrap()) }];
 
     let seen = |partition: &str| {
