@@ -73,6 +73,17 @@ fn the_timeout_of_one_producer_decides_no_outage_that_another_has_for_longer() {
 }
 
 #[test]
+fn a_session_that_begins_late_leads_back_to_its_own_member_and_not_to_another_group() {
+    for settings in [vec![], vec!["group(rating).session.timeout.ms=10000".to_owned()]] {
+        let answer = answer_of(&run_with("waits/late-rejoin", &settings));
+        let steps = answer["path"].as_array().unwrap().iter();
+        let long = steps.filter(|step| step["ms"].as_u64().unwrap() > 10_000);
+        let modes = Vec::from_iter(long.map(|step| step["mode"].as_str().unwrap()));
+        assert_eq!(modes, ["coordinator-found-late", "session-expired"], "{answer}");
+    }
+}
+
+#[test]
 fn an_old_eviction_is_not_the_cause_of_a_backlog() {
     let answer = answer_of(&run_with("waits/backlog-after-eviction", &[]));
     let length_ms = |mode: &str| -> u64 {

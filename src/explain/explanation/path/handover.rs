@@ -176,12 +176,8 @@ impl Walk<'_, '_> {
             return;
         }
 
-        // A session begins with a heartbeat, which a member can send only once it is free again.
-        if let Party::Coordinator(member) = self.party
-            && !self.is_still_awaited()
-            && self.was_held_up(member, ROUTINE)
-        {
-            self.party = Party::Member(member);
+        self.party = self.late_seeker().unwrap_or(self.party);
+        if matches!(self.party, Party::Seeker(_)) && self.is_still_awaited() {
             return;
         }
         if self.is_about_record_itself(group) {
@@ -195,6 +191,15 @@ impl Walk<'_, '_> {
         if !self.is_still_awaited() {
             self.party = Party::Waiter;
         }
+    }
+
+    /// If a member's session has begun at the cursor because it has only then found a coordinator
+    /// that was working already.
+    fn late_seeker(&self) -> Option<Party> {
+        let Party::Coordinator(member) = self.party else { return None };
+        let lately = Period::before(self.cursor, ROUTINE);
+        let has_sought = self.run.has_waited(member, None, lately, |it| it == Awaited::Coordinator);
+        if has_sought && !self.is_still_awaited() { Some(Party::Seeker(member)) } else { None }
     }
 
     /// Whether no handover matters just before the cursor: the record fails on every member, is
@@ -214,7 +219,9 @@ impl Walk<'_, '_> {
 
     pub(super) fn followed_member(&self) -> Option<Name> {
         match self.party {
-            Party::Member(member) | Party::Joiner { member, .. } => Some(member),
+            Party::Member(member) | Party::Joiner { member, .. } | Party::Seeker(member) => {
+                Some(member)
+            }
             Party::Waiter | Party::Delay { .. } | Party::Removed { .. } | Party::Coordinator(_) => {
                 None
             }
@@ -351,6 +358,7 @@ impl Walk<'_, '_> {
             }
             Party::Removed { event, .. } => run.trace[event].at <= self.cursor,
             Party::Coordinator(_) => self.look(self.cursor.before(ROUND_TRIP)).mode.is_some(),
+            Party::Seeker(_) => self.look(self.cursor.before(ROUTINE)).mode.is_some(),
         }
     }
 

@@ -13,7 +13,7 @@ use super::walk::REACTION;
 use crate::IndexedRun;
 use crate::explanation::ExplanationBuilder;
 use crate::settings::Owner;
-use crate::waiting::{CoordinatorOf, Needs, ROUTINE, Wait};
+use crate::waiting::{CoordinatorOf, Needs, ROUND_TRIP, ROUTINE, Wait};
 
 /// One wait that needs a path.
 #[derive(Clone, Copy)]
@@ -63,6 +63,8 @@ pub(crate) enum Party {
     Removed { member: Name, event: usize },
     /// The coordinator of this member, for as long as it does not work.
     Coordinator(Name),
+    /// A member, for as long as it has not found its coordinator.
+    Seeker(Name),
 }
 
 /// What holds a wait up at one moment, as far as the decision of its mode has found that.
@@ -197,6 +199,10 @@ impl ExplanationBuilder<'_, '_> {
             }
             Party::Removed { member, event } => self.decide_removal(member, event, now),
             Party::Coordinator(member) => self.decide_absent_coordinator(member, now),
+            Party::Seeker(member) => {
+                let lately = Period::before(now, ROUND_TRIP);
+                self.decide_coordinator(member, CoordinatorOf::Group, lately, now)
+            }
         };
         let mode = mode.or_else(|| self.decide_silent_broker(self.blocker.wait?, now));
 

@@ -324,7 +324,8 @@ impl Walk<'_, '_> {
 
         // A member does not know that it waits while its heartbeat or its commit is on the way.
         let member = match (self.party, self.subject.waiting) {
-            (Party::Joiner { member, .. }, _) | (_, Waiting::Commit(member)) => Some(member),
+            (Party::Joiner { member, .. } | Party::Seeker(member), _)
+            | (_, Waiting::Commit(member)) => Some(member),
             _ => None,
         };
         let of_member =
