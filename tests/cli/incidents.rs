@@ -52,6 +52,48 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
         assert_eq!(row(&report, name)["result"], result, "{name}");
     }
     assert!(row(&report, "coordinator").is_null(), "the file has no group");
+    assert!(row(&report, "stranded-writer").is_null(), "no client has a rack");
+}
+
+#[test]
+fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
+    let scenario = MIN_ISR_1.replace("'lost-disk'", "'lost-disk', 'overload'");
+    let (_, text) = fuzz(&scenario, "--no-shrink");
+    assert!(text.contains("No incident has tried overload. Random schedules do."), "{text}");
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
+    const NOTE: &str = "that send waits until the fault ends";
+    let service = |kind: &str, key: &str| {
+        format!(
+            "# Writes continue within a minute.
+            duration = '20s'
+            cluster = {{ controllers = 3, racks = ['a', 'b', 'c'], \
+                controller-racks = ['a', 'b', 'c'] }}
+            topic = [{{ name = 'in', replication-factor = 3 }},
+                {{ name = 'out', replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 'in', rate = 2, acks = 'all' }},
+                {{ kind = 'consume', topic = 'in', group = 'stage', clients = 2, \
+                    rack = ['a', 'b'], output = 'out', commit = 'transaction' }}]
+            tolerate = {{ racks = 1, kinds = ['power-loss', '{kind}'], clients = [] }}
+            expect.'{key}' = {{ write-outage = '< 70s' }}"
+        )
+    };
+
+    for (kind, key, result) in
+        [("pause", "*", "failed"), ("isolate", "*", "failed"), ("pause", "topic=in", "passed")]
+    {
+        let (_, report) = fuzz_json(&service(kind, key));
+        assert_eq!(row(&report, "outage")["result"], "passed", "{kind} {key}");
+        assert_eq!(row(&report, "stranded-writer")["result"], result, "{kind} {key}");
+    }
+
+    let options = "--seeds 1 --no-shrink";
+    assert!(fuzz(&service("pause", "*"), options).1.contains(NOTE));
+    let (_, text) = fuzz(&service("pause", "topic=in").replace("70s", "2s"), options);
+    assert!(text.contains("a rack freezes during a send ✗") && !text.contains(NOTE), "{text}");
 }
 
 /// The window for this loss is as short as the work on one record.

@@ -376,10 +376,12 @@ impl ExplanationBuilder<'_, '_> {
         };
 
         // Only a member of a group has deliveries.
-        let mut deliveries = run.outcome.timeline.deliveries().iter();
-        let delivery = deliveries.find(|it| it.partition == partition && it.offset == offset);
-        let member = delivery.and_then(|it| run.workload(it.machine));
-        let reader = member.into_iter().chain(&run.variant.workloads).find(may_see_it)?;
+        let timeline = &run.outcome.timeline;
+        let record = timeline.record(partition, value);
+        let deliveries = record.iter().flat_map(|record| timeline.deliveries_of(record));
+        let of_copy = deliveries.filter(|delivery| delivery.offset == offset);
+        let members = of_copy.filter_map(|delivery| run.workload(delivery.machine));
+        let reader = members.chain(&run.variant.workloads).find(may_see_it)?;
 
         self.note_transaction_of(sent);
         if returns_aborted(reader) {

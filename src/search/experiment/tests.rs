@@ -119,6 +119,34 @@ fn each_of_many_settings_gets_its_own_shortest_argument() {
 }
 
 #[test]
+fn more_retries_get_the_warning_that_holds_for_each_library() {
+    use crate::edit::{Change, Edit, Place, RETRY_REPEATS};
+
+    for (library, is_idempotent, warning) in [
+        ("java", false, Some("retry-repeats")),
+        ("java", true, None),
+        ("librdkafka", false, Some("retry-repeats")),
+        ("librdkafka", true, None),
+        ("kafkajs", false, Some("retry-repeats")),
+        ("kafkajs", true, Some("retry-reuses-sequence")),
+    ] {
+        let text = format!(
+            "# One producer.
+            topic = [{{ name = 't', replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 't', records = 1, acks = 'all', \
+                client = '{library}', config = {{ 'enable.idempotence' = {is_idempotent} }} }}]"
+        );
+        let variant = &faultline_scenario::parse("case", "", &text).unwrap().variants[0];
+        let more = Edit::new(Place::Producer, "retries", "100");
+        let change = Change::of(vec![Edit { caveat: Some(RETRY_REPEATS), ..more }]);
+
+        let mut caveats = change.caveats([variant, variant]);
+        caveats.retain(|name| name.starts_with("retry-"));
+        assert_eq!(caveats, Vec::from_iter(warning), "{text}");
+    }
+}
+
+#[test]
 fn a_file_may_begin_with_the_table_that_a_fix_replaces() {
     let crash = fault("3s", "power-loss", "leader(orders-0)", "1s");
     for table in ["[matrix]\n'linger.ms' = [5]", "[expect]\n'*' = { lost = 0 }"] {

@@ -88,9 +88,16 @@ impl Wait {
             return None;
         }
 
+        let answer = serde_json::to_value(answer(&run, Language::English)).unwrap();
         let mut halved = Vec::new();
         for key in OF_CLIENTS.into_iter().chain(OF_BROKERS) {
-            let settings = halving(&scenario.variants[0], key);
+            let mut settings = halving(&scenario.variants[0], key);
+
+            // The session of another group must not save a path that blames the wrong one.
+            if key == "session.timeout.ms" && answer["why"]["key"] == key {
+                let blamed = blamed_groups(&answer, &scenario.variants[0], key);
+                settings.retain(|it| blamed.iter().any(|group| it.starts_with(group)));
+            }
             if !settings.is_empty()
                 && let Ok((_, shorter)) = with_overrides(&scenario, &text, &settings)
             {
@@ -98,7 +105,6 @@ impl Wait {
             }
         }
 
-        let answer = serde_json::to_value(answer(&run, Language::English)).unwrap();
         Some(Wait { seed, text, ms, answer, halved })
     }
 
@@ -184,6 +190,18 @@ fn halving(variant: &Variant, key: &str) -> Vec<String> {
         }
     }
     settings.into_iter().sorted().dedup().collect()
+}
+
+/// The prefixes for `--set` of the groups whose members the steps with this `key` name.
+fn blamed_groups(answer: &Value, variant: &Variant, key: &str) -> Vec<String> {
+    let steps = answer["path"].as_array().unwrap().iter().filter(|step| step["key"] == key);
+    let words = steps.flat_map(|step| step["text"].as_str().unwrap().split(' ')).collect_vec();
+
+    let named = variant.workloads.iter().filter(|client| words.contains(&client.name.as_str()));
+    let groups = named.filter_map(Workload::membership).map(|it| format!("group({}).", it.group));
+    let groups = groups.collect_vec();
+    assert!(!groups.is_empty(), "no member is named: {answer}");
+    groups
 }
 
 fn takes(member: &Workload, key: &str) -> bool {

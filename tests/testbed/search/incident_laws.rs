@@ -17,7 +17,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::explain::laws::{LawResult, check_on, seeds_of_quick_stages, service_of};
 use crate::search::explore::pool;
-use crate::search::search_laws::table_until;
+use crate::search::search_laws::{play_until, table_until};
 
 /// A service without faults whose load has no end, and whose racks may lose power in turn.
 fn in_danger(mut service: Service) -> Service {
@@ -60,8 +60,9 @@ fn a_shortened_trial_has_the_verdict_of_the_whole_one() {
 /// Reads the file of a service, perhaps with other settings.
 type Read = fn(&Service) -> Scenario;
 
-/// The power loss of a rack, which begins at a random moment from 5 s on.
+/// The failure of a rack, which begins at a random moment from 5 s on.
 struct Outage {
+    action: &'static str,
     latest_ms: u64,
     length_s: u64,
 }
@@ -70,7 +71,7 @@ struct Outage {
 fn waits_by_chance(
     (service, read): (&Service, Read),
     (group, metric): (Option<&str>, Metric),
-    Outage { latest_ms, length_s }: Outage,
+    Outage { action, latest_ms, length_s }: Outage,
     seed: u64,
 ) -> Vec<u64> {
     let view = group.map_or(View::SOURCE, |name| View::Group(name.into()));
@@ -80,7 +81,7 @@ fn waits_by_chance(
         let mut struck = service.clone();
         struck.duration = Duration::from_secs(length_s + 45);
         struck.tolerate += &format!(
-            "\n[[fault]]\nat = '{}ms'\ndo = 'power-loss'\ntarget = 'rack({rack})'\n\
+            "\n[[fault]]\nat = '{}ms'\ndo = '{action}'\ntarget = 'rack({rack})'\n\
              for = '{length_s}s'",
             random.random_range(5_000..latest_ms)
         );
@@ -103,7 +104,12 @@ fn passes_below(
     let mut service = service.clone();
     service.expect = format!("'{key}' = {{ {} = '< {}ms' }}", metric.name(), wait_ms * 10 / 11);
 
-    let table = table_until(&read(&service), |row| row.breaks_expectation());
+    // The first red row ends the table, so the likely ones come first.
+    let scenario = read(&service);
+    let mut table = Table::new(&scenario, 0, scenario.seed).unwrap();
+    table.incidents.sort_by_key(|it| !matches!(it, Incident::Outage | Incident::StrandedWriter));
+    play_until(&mut table, |row| row.breaks_expectation());
+
     let has_passed = !table.rows.iter().any(|row| row.breaks_expectation());
     if has_passed {
         println!("this service passes:\n{}", service.text());
@@ -126,9 +132,35 @@ fn a_limit_that_a_rack_breaks_at_a_random_moment_makes_the_table_red() {
     assert_nearly_all_are_red(&sample(1, 1..=20), |&seed| {
         let service = in_danger(service_of(Settings::Any, seed));
         let metric = [Metric::WriteOutage, Metric::ProcessingDelay][seed as usize % 2];
-        let outage = Outage { latest_ms: 30_000, length_s: 45 };
+        let outage = Outage { action: "power-loss", latest_ms: 30_000, length_s: 45 };
         let waits = waits_by_chance((&service, Service::scenario), (None, metric), outage, seed);
         Some(passes_below((&service, Service::scenario), (None, metric), *waits.first()?))
+    });
+}
+
+/// A producer in a rack waits for the whole of nearly any outage, which hides all other waits.
+fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
+    let variant = &mut scenario.variants[0];
+    for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
+        variant.cluster.client_racks.remove(&producer.name);
+    }
+    scenario
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_write_outage_that_a_stage_has_in_a_living_rack_makes_the_table_red() {
+    let read: Read = |service| without_racks_of_producers(service.scenario());
+    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
+        let action = ["pause", "isolate"][seed as usize % 2];
+        let mut service = in_danger(service_of(Settings::Any, seed));
+        service.tolerate = format!("racks = 1\nkinds = ['power-loss', '{action}']");
+
+        let limit = (None, Metric::WriteOutage);
+        let outage = Outage { action, latest_ms: 30_000, length_s: 100 };
+        let waits = waits_by_chance((&service, read), limit, outage, seed);
+        println!("service {seed} waits for {waits:?} ms");
+        Some(passes_below((&service, read), limit, *waits.first()?))
     });
 }
 
@@ -144,13 +176,7 @@ fn with_short_sessions(service: &Service) -> Scenario {
         // A setting that none of its clients has is refused.
         file = with_overrides(&file.1, &file.0, &[setting.to_owned()]).unwrap_or(file);
     }
-
-    let mut scenario = file.1;
-    let variant = &mut scenario.variants[0];
-    for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
-        variant.cluster.client_racks.remove(&producer.name);
-    }
-    scenario
+    without_racks_of_producers(file.1)
 }
 
 /// No sample shows all luck, so this limit is one that three of the twenty moments break.
@@ -158,19 +184,21 @@ fn with_short_sessions(service: &Service) -> Scenario {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_limit_that_bad_luck_breaks_again_and_again_makes_the_table_red() {
     // FIXME: Its table should be red too. Some polls of its backlog outlast their transactions.
-    const MISSED: u64 = 8;
+    const MISSED: [u64; 1] = [8];
 
     let passes = |&seed: &u64| {
         let service = in_danger(service_of(Settings::Textbook, seed));
         let limit = (Some("billing"), Metric::ProcessingDelay);
-        let outage = Outage { latest_ms: 30_000, length_s: 100 };
+        let outage = Outage { action: "power-loss", latest_ms: 30_000, length_s: 100 };
         let waits = waits_by_chance((&service, with_short_sessions), limit, outage, seed);
         passes_below((&service, with_short_sessions), limit, waits[2])
     };
 
-    let seeds = sample(1, 1..=10);
+    let seeds = sample(1, 1..=40);
     let results = Workers::new(faultline_runner::pool::cores()).map(&seeds, passes);
-    assert_eq!(results, Vec::from_iter(seeds.iter().map(|seed| *seed == MISSED)));
+    let missed = seeds.iter().zip(results).filter(|(_, has_passed)| *has_passed);
+    let known = seeds.iter().filter(|seed| MISSED.contains(seed));
+    assert_eq!(Vec::from_iter(missed.map(|(seed, _)| seed)), Vec::from_iter(known));
 }
 
 /// A busy stage is often in a state that the small copy never shows by chance.
@@ -187,7 +215,7 @@ fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
         busy.faults.clear();
         busy.tolerate = endless.tolerate.clone();
         let limit = (Some("billing"), Metric::ProcessingDelay);
-        let outage = Outage { latest_ms: 7_000, length_s: 45 };
+        let outage = Outage { action: "power-loss", latest_ms: 7_000, length_s: 45 };
         let waits = waits_by_chance((&busy, Service::scenario), limit, outage, seed);
         Some(passes_below((&endless, Service::scenario), limit, *waits.first()?))
     });

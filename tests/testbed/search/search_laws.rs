@@ -39,11 +39,15 @@ const LIMITS: [&str; 9] = [
 /// Plays the incidents of a scenario until a row is the `last` one that matters.
 pub fn table_until(scenario: &Scenario, last: impl Fn(&Row) -> bool + Sync) -> Table {
     let mut table = Table::new(scenario, 0, scenario.seed).expect("it has clients and limits");
+    play_until(&mut table, last);
+    table
+}
+
+pub fn play_until(table: &mut Table, last: impl Fn(&Row) -> bool + Sync) {
     table.play(&Workers::new(1), &|_, row| {
         if last(row) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     table.confirm();
-    table
 }
 
 /// Whether the incidents alone give the exit code 1.

@@ -692,9 +692,9 @@ metric-sentence = {$metric ->
     [rebalances] Partitions were rebalanced {$amount} times
     [rebalancing] A rebalance took {DURATION($amount)}
     [total-unowned] Partitions had no owner for {DURATION($amount)} in all
-    [total-write-outage] Writes to a partition stood still for {DURATION($amount)} in all
+    [total-write-outage] Writes to a partition waited for {DURATION($amount)} in all
     [under-replicated] A partition lacked an in-sync replica for {DURATION($amount)}
-    [write-outage] Writes to a partition stood still for {DURATION($amount)}
+    [write-outage] Writes to a partition waited for {DURATION($amount)}
     [stall] The work on a partition stood still for {DURATION($amount)}
     [recovery] The backlog was gone {DURATION($amount)} after the first fault
     [latency] One send in a hundred waited {DURATION($amount)} or longer
@@ -889,6 +889,7 @@ caveats =
     .keys-move = The change itself moves keys once, so the consumers should catch up first.
     .one-in-flight = One request at a time limits the throughput.
     .retry-repeats = Without idempotence, a retry can repeat or reorder records.
+    .retry-reuses-sequence = Even with idempotence, a retry of kafkajs can lose records.
     .still-waits = The records still wait as long, and a longer outage makes them fail again.
     .send-blocks = send() then blocks its caller for up to that long.
     .means-flush = That stands for a program that calls flush() or close() before it ends, and commits any open

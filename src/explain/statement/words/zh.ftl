@@ -537,9 +537,9 @@ metric-sentence = {$variant ->
     [rebalances] 发生了 {$amount} 次再均衡
     [rebalancing] 一次再均衡耗时 {DURATION($amount)}
     [total-unowned] 各分区共有 {DURATION($amount)}无人负责
-    [total-write-outage] 一个分区的写入共中断了 {DURATION($amount)}
+    [total-write-outage] 对一个分区的写入共等待了 {DURATION($amount)}
     [under-replicated] 一个分区有 {DURATION($amount)}处于副本不足的状态
-    [write-outage] 一个分区的写入中断了 {DURATION($amount)}
+    [write-outage] 对一个分区的写入等待了 {DURATION($amount)}
     [stall] 一个分区的消费停滞了 {DURATION($amount)}
     [recovery] 积压在第一个故障发生 {DURATION($amount)}后消除
     [latency] 百分之一的发送等待了 {DURATION($amount)}或更久
@@ -819,6 +819,7 @@ caveats =
     .keys-move = 这项变更本身会让 key 迁移一次，应先等消费者追平。
     .one-in-flight = 一次只发一个请求会限制吞吐量。
     .retry-repeats = 未开启幂等时，重试可能造成重复或乱序。
+    .retry-reuses-sequence = 即使开启了幂等，kafkajs 的重试仍可能丢失消息。
     .still-waits = 消息仍要等待同样久；如果中断更久，它们仍会失败。
     .send-blocks = send() 最多会阻塞调用方这么久。
     .means-flush = 这相当于程序退出前调用 flush() 或 close()，并提交未完成的事务。

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use faultline_fuzz::load::{PACE, end_of_load};
 use faultline_fuzz::own::conditions::Conditions;
-use faultline_fuzz::own::incidents::{IncidentResult, Row, Table};
-use faultline_run_report::{Language, Look, list, wrap};
+use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row, Table};
+use faultline_run_report::{Language, Look, Metric, list, wrap};
 use faultline_scenario::hardware::format_latency;
 use faultline_scenario::{Expectation, FaultKind, MetricInfo, MetricKind, metric_info};
 use faultline_trial::Cell;
@@ -241,16 +241,44 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
     ))
 }
 
+/// The note on a write outage that no setting can end.
+pub(super) fn stranded_wait(row: &Row) -> Option<String> {
+    let lasts_for_fault = |cell: &Cell| {
+        let length = cell.witness.as_ref().and_then(|run| run.variants[0].faults[0].duration);
+        matches!(cell.limited_metric(), Some(Metric::WriteOutage | Metric::TotalWriteOutage))
+            && length.is_some_and(|length| Duration::from_millis(cell.value) >= length)
+    };
+    let is_stranded = row.title.name == Incident::StrandedWriter;
+    if !is_stranded || !row.expectations.iter().any(lasts_for_fault) {
+        return None;
+    }
+
+    let clause = row.title.say(Language::English);
+    Some(format!(
+        "When {clause}, that send waits until the fault ends. If other clients take over the work \
+         of its writer, limit the write outage only for your other topics, with a key such as \
+         \"topic=orders\" in [expect]."
+    ))
+}
+
 /// The paragraphs below a table: its marks, what it has assumed, and what it has left out.
 fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
     notes.extend(table.rows.iter().filter_map(close_pass));
+    notes.extend(table.rows.iter().filter_map(stranded_wait));
 
     let timers = table.timers_left();
     if !timers.is_empty() {
         let names = timers.iter().map(|timer| timer.setting.to_owned()).collect_vec();
         notes.push(format!("No incident has outlasted {}.", list(&names)));
+    }
+
+    let tolerance = table.own.variants[0].tolerance.iter();
+    let unplayed = tolerance.flat_map(|tolerance| table.tested.untried_kinds(tolerance));
+    let names = unplayed.map(|kind| kind.name().to_owned()).collect_vec();
+    if !names.is_empty() {
+        notes.push(format!("No incident has tried {}. Random schedules do.", list(&names)));
     }
 
     let excluded = table.rows.iter().filter(|row| row.result == IncidentResult::Excluded);

@@ -229,23 +229,31 @@ impl Change {
     /// The names of its warnings. It takes the variant without and with this change.
     pub fn caveats(&self, [variant, changed]: [&Variant; 2]) -> Vec<&'static str> {
         let note = |edit: &Edit| edit.clients(variant).find_map(|client| client.note(&edit.key));
-        let own = |edit: &Edit| edit.caveat.filter(|it| applies(it, edit, [variant, changed]));
+        let own = |edit: &Edit| own_caveats(edit, [variant, changed]);
         let of_edits = self.all_edits().flat_map(|edit| own(edit).into_iter().chain(note(edit)));
         without_repeats(of_edits.chain(self.procedure.iter().flat_map(Procedure::caveats).copied()))
     }
 }
 
-/// Whether the caveat of an edit holds in the scenario that has the whole change.
-fn applies(caveat: &str, edit: &Edit, [variant, changed]: [&Variant; 2]) -> bool {
-    if caveat != RETRY_REPEATS {
-        return true;
+/// The warnings of an edit that hold in the scenario that has the whole change.
+fn own_caveats(edit: &Edit, [variant, changed]: [&Variant; 2]) -> Vec<&'static str> {
+    if edit.caveat != Some(RETRY_REPEATS) {
+        return Vec::from_iter(edit.caveat);
     }
 
     let reached = variant.workloads.iter().filter(|it| edit.is_meant_for(it));
     let names = reached.map(|client| &client.name).collect_vec();
     let clients = changed.workloads.iter().filter(|client| names.contains(&&client.name));
-    let mut writers = clients.filter_map(Workload::writer_config);
-    writers.any(|config| !config.enable_idempotence)
+
+    let mut caveats = Vec::new();
+    for config in clients.filter_map(Workload::writer_config) {
+        if !config.enable_idempotence {
+            caveats.push(RETRY_REPEATS);
+        } else if config.reuses_sequences() {
+            caveats.push("retry-reuses-sequence");
+        }
+    }
+    caveats
 }
 
 /// Adds the groups or the topics that an edit changes, unless those are all.

@@ -114,7 +114,9 @@ impl<'a> Planner<'a> {
         self.at_each_danger_of(workload, Schedule::new(vec![fault], focus.at + length), &focus)
     }
 
-    /// The first append of a transaction takes three trips, and a record needs two to its reader.
+    /// The moment for a client that [has no danger](Self::danger_of) to wait for: a user's program,
+    /// a plain producer, or a member that commits after its work. The first append of a transaction
+    /// takes three trips, and a record needs two to its reader.
     fn at_work(&self, workload: &Workload, focus: &Focus) -> (When, Duration) {
         let trips = if workload.transactional_id().is_some() { 3 } else { 2 };
         let work = workload.membership().map_or(Duration::ZERO, |it| it.processing / 2);
@@ -296,21 +298,27 @@ impl<'a> Planner<'a> {
         schedules
     }
 
-    /// The record is in the log, and its producer has yet to learn that.
     pub(super) fn cuts_of_producers(&self) -> Vec<Schedule> {
         let length = self.lengths.producers;
 
         let mut schedules = Vec::new();
         for (producer, focus) in self.distinct_producers() {
-            let on_leader = focus.start_after(self.variant.linger() + self.trip);
-            let cut = failure(FaultKind::Isolate, client(producer), on_leader, length);
-            let mut schedule = Schedule::new(vec![cut], focus.at + length);
-            if focus.replication_factor > 1 {
-                schedule = schedule.awaiting(focus.leader(), Danger::WaitingWrite, &focus);
-            }
-            schedules.push(schedule);
+            let cut = failure(FaultKind::Isolate, client(producer), focus.start(), length);
+            schedules.push(self.during_send(Schedule::new(vec![cut], focus.at + length), &focus));
         }
         schedules
+    }
+
+    /// Lets a schedule start when a record is in the log, and its producer has yet to learn that.
+    pub(super) fn during_send(&self, mut schedule: Schedule, focus: &Focus) -> Schedule {
+        if focus.replication_factor > 1 {
+            return schedule.awaiting(focus.leader(), Danger::WaitingWrite, focus);
+        }
+
+        // Without followers no write waits, so no condition shows that moment.
+        let first = &mut schedule.faults[0];
+        (first.when, first.after) = focus.start_after(self.variant.linger() + self.trip);
+        schedule
     }
 
     fn members_of(&self, group: &str) -> impl Iterator<Item = &'a Workload> {

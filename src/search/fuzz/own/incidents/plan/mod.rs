@@ -119,6 +119,10 @@ impl<'a> Planner<'a> {
             }
             LostResponse => (whole, None, self.lost_responses()),
             Outage => (whole, Some(silent), self.outages(silent, self.lengths.servers)),
+            StrandedWriter => {
+                let kind = self.first_tolerated(&[FaultKind::Pause, FaultKind::Isolate]);
+                (whole, Some(kind), self.strandings(kind))
+            }
             LostDisks => {
                 let kind = FaultKind::LostDisk;
                 (whole, Some(kind), self.outages(kind, recovery))
