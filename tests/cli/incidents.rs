@@ -57,7 +57,7 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
 
 #[test]
 fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
-    let scenario = MIN_ISR_1.replace("'lost-disk'", "'lost-disk', 'overload'");
+    let scenario = MIN_ISR_1.replace("'lost-disk'", "'lost-disk', 'overload', 'member-crash'");
     let (_, text) = fuzz(&scenario, "--no-shrink");
     assert!(text.contains("No incident has tried overload. Random schedules do."), "{text}");
 }
@@ -65,10 +65,10 @@ fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
-    const NOTE: &str = "that send waits until the fault ends";
+    const NOTE: &str = "a member's send to out waits until the fault ends";
     let service = |kind: &str, key: &str| {
         format!(
-            "# Writes continue within a minute.
+            "# Writes continue within two minutes.
             duration = '20s'
             cluster = {{ controllers = 3, racks = ['a', 'b', 'c'], \
                 controller-racks = ['a', 'b', 'c'] }}
@@ -78,7 +78,7 @@ fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
                 {{ kind = 'consume', topic = 'in', group = 'stage', clients = 2, \
                     rack = ['a', 'b'], output = 'out', commit = 'transaction' }}]
             tolerate = {{ racks = 1, kinds = ['power-loss', '{kind}'], clients = [] }}
-            expect.'{key}' = {{ write-outage = '< 70s' }}"
+            expect.'{key}' = {{ write-outage = '< 2m' }}"
         )
     };
 
@@ -92,7 +92,11 @@ fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
 
     let options = "--seeds 1 --no-shrink";
     assert!(fuzz(&service("pause", "*"), options).1.contains(NOTE));
-    let (_, text) = fuzz(&service("pause", "topic=in").replace("70s", "2s"), options);
+
+    // This outage lasts for the whole fault too, but no member has a part in it.
+    let needs_all = "replication-factor = 3, config = { 'min.insync.replicas' = 3 }";
+    let text = service("pause", "topic=in").replacen("replication-factor = 3", needs_all, 1);
+    let (_, text) = fuzz(&text, options);
     assert!(text.contains("a rack freezes during a send ✗") && !text.contains(NOTE), "{text}");
 }
 

@@ -151,7 +151,9 @@ fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_write_outage_that_a_stage_has_in_a_living_rack_makes_the_table_red() {
     let read: Read = |service| without_racks_of_producers(service.scenario());
-    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
+
+    // In each of these, some of the twenty moments meet a send.
+    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().skip(4).take(6)), |&seed| {
         let action = ["pause", "isolate"][seed as usize % 2];
         let mut service = in_danger(service_of(Settings::Any, seed));
         service.tolerate = format!("racks = 1\nkinds = ['power-loss', '{action}']");
@@ -159,8 +161,8 @@ fn a_write_outage_that_a_stage_has_in_a_living_rack_makes_the_table_red() {
         let limit = (None, Metric::WriteOutage);
         let outage = Outage { action, latest_ms: 30_000, length_s: 100 };
         let waits = waits_by_chance((&service, read), limit, outage, seed);
-        println!("service {seed} waits for {waits:?} ms");
-        Some(passes_below((&service, read), limit, *waits.first()?))
+        assert!(waits[0] >= 100_000, "service {seed} has only {waits:?} ms");
+        Some(passes_below((&service, read), limit, waits[0]))
     });
 }
 

@@ -70,7 +70,7 @@ impl FixReport {
             not_reached: rows(IncidentResult::NotReached).map(title).collect(),
             is_on_copy: after.rates().is_some(),
             close_pass: after.rows.iter().find_map(close_pass),
-            stranded_wait: after.rows.iter().find_map(stranded_wait),
+            stranded_wait: stranded_wait(after),
             failed_seeds: seeds_that(false),
             passed: rows(IncidentResult::Passed).map(|row| label(row, &before.variant)).collect(),
             passed_seeds: seeds_that(true),

@@ -7,11 +7,13 @@ use faultline_fuzz::own::conditions::Conditions;
 use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row, Table};
 use faultline_run_report::{Language, Look, Metric, list, wrap};
 use faultline_scenario::hardware::format_latency;
-use faultline_scenario::{Expectation, FaultKind, MetricInfo, MetricKind, metric_info};
+use faultline_scenario::{Expectation, FaultKind, MetricInfo, MetricKind, Workload, metric_info};
 use faultline_trial::Cell;
 use faultline_trial::NotApplicable;
 use itertools::Itertools as _;
 use serde::Serialize;
+
+use super::tested::untried_kinds;
 
 /// The table is laid out for so many columns of a terminal, whatever that has.
 const WIDTH: usize = 80;
@@ -241,23 +243,32 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
     ))
 }
 
-/// The note on a write outage that no setting can end.
-pub(super) fn stranded_wait(row: &Row) -> Option<String> {
-    let lasts_for_fault = |cell: &Cell| {
+/// The note on the write outage of a stage that has lasted for the whole fault of its rack.
+pub(super) fn stranded_wait(table: &Table) -> Option<String> {
+    let row = table.rows.iter().find(|row| row.title.name == Incident::StrandedWriter)?;
+    let variant = &table.own.variants[0];
+    let has_rack = |client: &&Workload| variant.cluster.client_racks.contains_key(&client.name);
+    let outputs = variant.workloads.iter().filter(has_rack).filter_map(Workload::output);
+    let mut topics = outputs.map(|output| output.topic.clone()).sorted().dedup().collect_vec();
+
+    let is_stranded = |topic: &String, (column, cell): (&Expectation, &Cell)| {
         let length = cell.witness.as_ref().and_then(|run| run.variants[0].faults[0].duration);
         matches!(cell.limited_metric(), Some(Metric::WriteOutage | Metric::TotalWriteOutage))
+            && column.topic.as_ref().is_none_or(|limited| limited == topic)
             && length.is_some_and(|length| Duration::from_millis(cell.value) >= length)
     };
-    let is_stranded = row.title.name == Incident::StrandedWriter;
-    if !is_stranded || !row.expectations.iter().any(lasts_for_fault) {
+    let cells = || table.columns().iter().zip(&row.expectations);
+    topics.retain(|topic| cells().any(|cell| is_stranded(topic, cell)));
+    if topics.is_empty() {
         return None;
     }
 
     let clause = row.title.say(Language::English);
+    let topics = list(&topics);
     Some(format!(
-        "When {clause}, that send waits until the fault ends. If other clients take over the work \
-         of its writer, limit the write outage only for your other topics, with a key such as \
-         \"topic=orders\" in [expect]."
+        "When {clause}, a member's send to {topics} waits until the fault ends. If it is enough \
+         that other members take over, limit the write outage only for your other topics, each \
+         with a key \"topic=NAME\" in [expect]."
     ))
 }
 
@@ -266,7 +277,7 @@ fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
     notes.extend(table.rows.iter().filter_map(close_pass));
-    notes.extend(table.rows.iter().filter_map(stranded_wait));
+    notes.extend(stranded_wait(table));
 
     let timers = table.timers_left();
     if !timers.is_empty() {
@@ -274,9 +285,8 @@ fn notes(table: &Table, is_brief: bool) -> Vec<String> {
         notes.push(format!("No incident has outlasted {}.", list(&names)));
     }
 
-    let tolerance = table.own.variants[0].tolerance.iter();
-    let unplayed = tolerance.flat_map(|tolerance| table.tested.untried_kinds(tolerance));
-    let names = unplayed.map(|kind| kind.name().to_owned()).collect_vec();
+    let untried = untried_kinds(&table.tested, &table.own.variants[0]);
+    let names = untried.iter().map(|kind| kind.name().to_owned()).collect_vec();
     if !names.is_empty() {
         notes.push(format!("No incident has tried {}. Random schedules do.", list(&names)));
     }

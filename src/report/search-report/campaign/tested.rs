@@ -10,7 +10,7 @@ use faultline_fuzz::own::conditions::largest_random_load;
 use faultline_fuzz::own::incidents::Table;
 use faultline_fuzz::own::tested::{Tested, Worst};
 use faultline_run_report::{count, list};
-use faultline_scenario::{FaultKind, Scenario, format_duration};
+use faultline_scenario::{FaultKind, Scenario, Variant, format_duration};
 use itertools::Itertools as _;
 use serde::Serialize;
 
@@ -62,17 +62,12 @@ impl TestedReport {
             }
         }
 
-        let mut untried_kinds =
-            tolerance.map_or_else(Vec::new, |it| with_incidents.untried_kinds(it));
-        if own.variants[0].workloads.iter().all(|client| client.membership().is_none()) {
-            untried_kinds.retain(|kind| *kind != FaultKind::MemberCrash);
-        }
         TestedReport {
             budget: tolerance
                 .filter(|tolerance| tolerance.racks.is_some())
                 .map(ToString::to_string),
             tested: tally.tested.clone().unwrap_or_default(),
-            untried_kinds,
+            untried_kinds: untried_kinds(&with_incidents, &own.variants[0]),
             fewest_copies: tables.iter().filter_map(|table| table.fewest_copies).min(),
             is_on_copy: campaign.has_copy() || tables.iter().any(|table| table.rates().is_some()),
             notes: all_notes,
@@ -142,6 +137,18 @@ impl TestedReport {
     pub fn scenario_rows(&self) -> Vec<(&'static str, String)> {
         self.scenario_notes.iter().map(|note| ("Note", note.clone())).collect()
     }
+}
+
+/// The kinds that a search may add to a variant, and of which no fault has taken effect.
+pub(super) fn untried_kinds(tested: &Tested, variant: &Variant) -> Vec<FaultKind> {
+    let Some(tolerance) = &variant.tolerance else { return Vec::new() };
+
+    let mut kinds = tested.untried_kinds(tolerance);
+    let mut members = variant.workloads.iter().filter(|client| client.membership().is_some());
+    if !members.any(|member| tolerance.lets_away(member)) {
+        kinds.retain(|kind| *kind != FaultKind::MemberCrash);
+    }
+    kinds
 }
 
 /// `searched` is the first variant as the random schedules have played it.

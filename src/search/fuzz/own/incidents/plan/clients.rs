@@ -309,8 +309,22 @@ impl<'a> Planner<'a> {
         schedules
     }
 
+    /// The members of a stage share their output partitions, so only a lost request picks the send
+    /// of one of them.
+    pub(super) fn during_send_of(
+        &self,
+        writer: &Workload,
+        schedule: Schedule,
+        focus: &Focus,
+    ) -> Schedule {
+        if writer.output().is_some() && !self.shows_retry(writer, &schedule.faults[0]) {
+            return schedule.awaiting_unsent_output(writer, focus);
+        }
+        self.during_send(schedule, focus)
+    }
+
     /// Lets a schedule start when a record is in the log, and its producer has yet to learn that.
-    pub(super) fn during_send(&self, mut schedule: Schedule, focus: &Focus) -> Schedule {
+    fn during_send(&self, mut schedule: Schedule, focus: &Focus) -> Schedule {
         if focus.replication_factor > 1 {
             return schedule.awaiting(focus.leader(), Danger::WaitingWrite, focus);
         }

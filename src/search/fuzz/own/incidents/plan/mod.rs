@@ -88,11 +88,17 @@ impl<'a> Planner<'a> {
     pub fn plan(&self, incident: Incident) -> Option<(Title, Vec<Planned>)> {
         let (title, long) = self.plan_with_own_lengths(incident)?;
 
-        // A frozen member has to miss its next poll, for which the links make no difference.
         let mut lengths = self.longer(Lengths::without_standstill);
-        if incident == Incident::ClientFreeze && !self.has_slow_links {
-            let missing_poll = self.longer(Lengths::without_limits).consumers;
-            lengths.consumers = lengths.consumers.max(missing_poll);
+        match incident {
+            _ if self.has_slow_links => {}
+            // A frozen member has to miss its next poll, for which the links make no difference.
+            Incident::ClientFreeze => {
+                let missing_poll = self.longer(Lengths::without_limits).consumers;
+                lengths.consumers = lengths.consumers.max(missing_poll);
+            }
+            // Its send waits on, although another member has written that record.
+            Incident::StrandedWriter => lengths = self.lengths,
+            _ => {}
         }
         let (_, short) = Planner { lengths, ..*self }.plan_with_own_lengths(incident)?;
 

@@ -142,12 +142,7 @@ impl<'a> Planner<'a> {
             let targets = &side.expect("it is from one of them").targets;
             let faults = failures(kind, targets, focus.start(), self.lengths.servers, 1);
             let plain = Schedule::new(faults, focus.at + self.lengths.servers);
-
-            schedules.push(if writer.output().is_some() {
-                plain.awaiting_unsent_output(writer, &focus)
-            } else {
-                self.during_send(plain, &focus)
-            });
+            schedules.push(self.during_send_of(writer, plain, &focus));
         }
         schedules
     }
