@@ -52,7 +52,6 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
         assert_eq!(row(&report, name)["result"], result, "{name}");
     }
     assert!(row(&report, "coordinator").is_null(), "the file has no group");
-    assert!(row(&report, "stranded-writer").is_null(), "no client has a rack");
 }
 
 #[test]
@@ -64,8 +63,8 @@ fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
-    const NOTE: &str = "a member's send to out waits until the fault ends";
+fn a_table_says_that_it_leaves_out_the_send_of_a_member_in_a_frozen_rack() {
+    const NOTE: &str = "while a member there sends to out, that send waits until the fault ends";
     let service = |kind: &str, key: &str| {
         format!(
             "# Writes continue within two minutes.
@@ -82,22 +81,24 @@ fn a_writer_that_outlives_the_failure_of_its_rack_waits_for_all_of_it() {
         )
     };
 
-    for (kind, key, result) in
-        [("pause", "*", "failed"), ("isolate", "*", "failed"), ("pause", "topic=in", "passed")]
-    {
-        let (_, report) = fuzz_json(&service(kind, key));
-        assert_eq!(row(&report, "outage")["result"], "passed", "{kind} {key}");
-        assert_eq!(row(&report, "stranded-writer")["result"], result, "{kind} {key}");
+    for (kind, key, has_note) in [
+        ("pause", "*", true),
+        ("isolate", "topic=out", true),
+        ("pause", "topic=in", false),
+        ("crash", "*", false),
+    ] {
+        let (_, text) = fuzz(&service(kind, key), "--seeds 1 --no-shrink");
+        assert_eq!(text.contains(NOTE), has_note, "{kind} {key}: {text}");
     }
 
-    let options = "--seeds 1 --no-shrink";
-    assert!(fuzz(&service("pause", "*"), options).1.contains(NOTE));
-
-    // This outage lasts for the whole fault too, but no member has a part in it.
-    let needs_all = "replication-factor = 3, config = { 'min.insync.replicas' = 3 }";
-    let text = service("pause", "topic=in").replacen("replication-factor = 3", needs_all, 1);
-    let (_, text) = fuzz(&text, options);
-    assert!(text.contains("a rack freezes during a send ✗") && !text.contains(NOTE), "{text}");
+    // The note is true: such a run fails, and passes with the limit that the note advises.
+    let freeze = "\nfault = [{ at = '8s', when = 'rack(a).has-open-transaction', do = 'pause', \
+                  target = 'rack(a)', for = '130s' }]";
+    for (key, code) in [("*", 1), ("topic=in", 0)] {
+        let here = directory_with(&(service("pause", key).replace("20s", "150s") + freeze));
+        let output = shell("faultline run mine.toml --seeds 1 --no-experiments", &here);
+        assert_eq!(output.status.code(), Some(code), "{}", on_one_line(&output));
+    }
 }
 
 /// The window for this loss is as short as the work on one record.

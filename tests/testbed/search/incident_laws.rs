@@ -104,10 +104,10 @@ fn passes_below(
     let mut service = service.clone();
     service.expect = format!("'{key}' = {{ {} = '< {}ms' }}", metric.name(), wait_ms * 10 / 11);
 
-    // The first red row ends the table, so the likely ones come first.
+    // The first red row ends the table, so the likely one comes first.
     let scenario = read(&service);
     let mut table = Table::new(&scenario, 0, scenario.seed).unwrap();
-    table.incidents.sort_by_key(|it| !matches!(it, Incident::Outage | Incident::StrandedWriter));
+    table.incidents.sort_by_key(|it| *it != Incident::Outage);
     play_until(&mut table, |row| row.breaks_expectation());
 
     let has_passed = !table.rows.iter().any(|row| row.breaks_expectation());
@@ -147,22 +147,20 @@ fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
     scenario
 }
 
+/// The table plays only the power loss of these racks.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_write_outage_that_a_stage_has_in_a_living_rack_makes_the_table_red() {
+fn a_delay_that_a_frozen_or_isolated_rack_causes_makes_the_table_red_too() {
     let read: Read = |service| without_racks_of_producers(service.scenario());
-
-    // In each of these, some of the twenty moments meet a send.
-    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().skip(4).take(6)), |&seed| {
+    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
         let action = ["pause", "isolate"][seed as usize % 2];
         let mut service = in_danger(service_of(Settings::Any, seed));
         service.tolerate = format!("racks = 1\nkinds = ['power-loss', '{action}']");
 
-        let limit = (None, Metric::WriteOutage);
+        let limit = (None, Metric::ProcessingDelay);
         let outage = Outage { action, latest_ms: 30_000, length_s: 100 };
         let waits = waits_by_chance((&service, read), limit, outage, seed);
-        assert!(waits[0] >= 100_000, "service {seed} has only {waits:?} ms");
-        Some(passes_below((&service, read), limit, waits[0]))
+        Some(passes_below((&service, read), limit, *waits.first()?))
     });
 }
 

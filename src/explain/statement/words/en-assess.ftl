@@ -1118,7 +1118,6 @@ incident-title = {$incident ->
         [crash] stay{incident-s} down
        *[other] {incident-verb}
         }
-    [stranded-writer] {incident-unit} {incident-verb} during a send
     [client-crash] {$struck_by ->
         [member-crash] a member crashes
        *[other] a client crashes

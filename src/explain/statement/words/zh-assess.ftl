@@ -991,7 +991,6 @@ incident-title = {$incident ->
         [crash] 长时间宕机
        *[other] {incident-verb}
         }
-    [stranded-writer] {incident-unit}在发送途中{incident-verb}
     [client-crash] {$struck_by ->
         [member-crash] 一个组成员崩溃
        *[other] 客户端崩溃

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::FailureReport;
 use super::incidents::label;
-use super::table::{close_pass, stranded_wait};
+use super::table::close_pass;
 
 /// The fix for the failures of one variant.
 #[derive(Clone, Debug, Serialize)]
@@ -26,9 +26,6 @@ pub struct FixReport {
     /// The note on a wait that passes with the list, but not by much.
     #[serde(skip_serializing_if = "Option::is_none")]
     close_pass: Option<String>,
-    /// The note on a wait that no list can end.
-    #[serde(skip)]
-    stranded_wait: Option<String>,
     /// The search was stopped before it had played the incidents with this list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_untested: bool,
@@ -70,7 +67,6 @@ impl FixReport {
             not_reached: rows(IncidentResult::NotReached).map(title).collect(),
             is_on_copy: after.rates().is_some(),
             close_pass: after.rows.iter().find_map(close_pass),
-            stranded_wait: stranded_wait(after),
             failed_seeds: seeds_that(false),
             passed: rows(IncidentResult::Passed).map(|row| label(row, &before.variant)).collect(),
             passed_seeds: seeds_that(true),
@@ -89,7 +85,6 @@ impl FixReport {
             not_reached: Vec::new(),
             is_on_copy: table.rates().is_some(),
             close_pass: None,
-            stranded_wait: None,
             is_untested: true,
             failed_seeds: Vec::new(),
             passed: Vec::new(),
@@ -147,8 +142,6 @@ impl FixReport {
                 sentences.push(format!("{opening}: {}.", titles.join("; ")));
             }
         }
-
-        sentences.extend(self.stranded_wait.clone());
 
         for seed in &self.failed_seeds {
             sentences.push(format!("The failure of seed {seed} remains."));

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use faultline_fuzz::load::{PACE, end_of_load};
 use faultline_fuzz::own::conditions::Conditions;
-use faultline_fuzz::own::incidents::{Incident, IncidentResult, Row, Table};
+use faultline_fuzz::own::incidents::{IncidentResult, Row, Table};
 use faultline_run_report::{Language, Look, Metric, list, wrap};
 use faultline_scenario::hardware::format_latency;
-use faultline_scenario::{Expectation, FaultKind, MetricInfo, MetricKind, Workload, metric_info};
+use faultline_scenario::{
+    Expectation, FaultKind, MetricInfo, MetricKind, Variant, Workload, metric_info,
+};
 use faultline_trial::Cell;
 use faultline_trial::NotApplicable;
 use itertools::Itertools as _;
@@ -243,32 +245,36 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
     ))
 }
 
-/// The note on the write outage of a stage that has lasted for the whole fault of its rack.
-pub(super) fn stranded_wait(table: &Table) -> Option<String> {
-    let row = table.rows.iter().find(|row| row.title.name == Incident::StrandedWriter)?;
-    let variant = &table.own.variants[0];
+/// The note on the limited wait of a member that outlives the failure of its rack. The incidents
+/// leave it out, as they do for a member that freezes alone. No setting ends it, so it would fail
+/// every stage that is spread over racks.
+fn stranded_send(variant: &Variant) -> Option<String> {
+    let tolerance = variant.tolerance.as_ref()?;
+    let can_outlive =
+        tolerance.has_kind(FaultKind::Pause) || tolerance.has_kind(FaultKind::Isolate);
+    if tolerance.racks == Some(0) || !can_outlive {
+        return None;
+    }
+
+    let is_limited = |topic: &String| {
+        variant.expect.iter().any(|limit| {
+            matches!(limit.metric.parse(), Ok(Metric::WriteOutage | Metric::TotalWriteOutage))
+                && limit.topic.as_ref().is_none_or(|limited| limited == topic)
+        })
+    };
     let has_rack = |client: &&Workload| variant.cluster.client_racks.contains_key(&client.name);
     let outputs = variant.workloads.iter().filter(has_rack).filter_map(Workload::output);
-    let mut topics = outputs.map(|output| output.topic.clone()).sorted().dedup().collect_vec();
-
-    let is_stranded = |topic: &String, (column, cell): (&Expectation, &Cell)| {
-        let length = cell.witness.as_ref().and_then(|run| run.variants[0].faults[0].duration);
-        matches!(cell.limited_metric(), Some(Metric::WriteOutage | Metric::TotalWriteOutage))
-            && column.topic.as_ref().is_none_or(|limited| limited == topic)
-            && length.is_some_and(|length| Duration::from_millis(cell.value) >= length)
-    };
-    let cells = || table.columns().iter().zip(&row.expectations);
-    topics.retain(|topic| cells().any(|cell| is_stranded(topic, cell)));
+    let topics = outputs.map(|output| output.topic.clone()).filter(is_limited);
+    let topics = topics.sorted().dedup().collect_vec();
     if topics.is_empty() {
         return None;
     }
 
-    let clause = row.title.say(Language::English);
-    let topics = list(&topics);
     Some(format!(
-        "When {clause}, a member's send to {topics} waits until the fault ends. If it is enough \
-         that other members take over, limit the write outage only for your other topics, each \
-         with a key \"topic=NAME\" in [expect]."
+        "If a rack freezes or is isolated while a member there sends to {}, that send waits until \
+         the fault ends. No incident is aimed at this, because other members take over. It can \
+         still fail a run, unless [expect] limits the write outage only for your other topics.",
+        list(&topics)
     ))
 }
 
@@ -277,7 +283,7 @@ fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
     notes.extend(table.rows.iter().filter_map(close_pass));
-    notes.extend(stranded_wait(table));
+    notes.extend(stranded_send(&table.own.variants[0]));
 
     let timers = table.timers_left();
     if !timers.is_empty() {

@@ -25,8 +25,6 @@ pub enum Incident {
     LostResponse,
     /// All that the budget allows falls silent for a long time.
     Outage,
-    /// A rack freezes or is isolated, and a writer in it outlives that with a send under way.
-    StrandedWriter,
     LostDisks,
     Coordinator,
     Controller,

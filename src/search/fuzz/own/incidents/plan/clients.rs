@@ -298,41 +298,21 @@ impl<'a> Planner<'a> {
         schedules
     }
 
+    /// The record is in the log, and its producer has yet to learn that.
     pub(super) fn cuts_of_producers(&self) -> Vec<Schedule> {
         let length = self.lengths.producers;
 
         let mut schedules = Vec::new();
         for (producer, focus) in self.distinct_producers() {
-            let cut = failure(FaultKind::Isolate, client(producer), focus.start(), length);
-            schedules.push(self.during_send(Schedule::new(vec![cut], focus.at + length), &focus));
+            let on_leader = focus.start_after(self.variant.linger() + self.trip);
+            let cut = failure(FaultKind::Isolate, client(producer), on_leader, length);
+            let mut schedule = Schedule::new(vec![cut], focus.at + length);
+            if focus.replication_factor > 1 {
+                schedule = schedule.awaiting(focus.leader(), Danger::WaitingWrite, &focus);
+            }
+            schedules.push(schedule);
         }
         schedules
-    }
-
-    /// The members of a stage share their output partitions, so only a lost request picks the send
-    /// of one of them.
-    pub(super) fn during_send_of(
-        &self,
-        writer: &Workload,
-        schedule: Schedule,
-        focus: &Focus,
-    ) -> Schedule {
-        if writer.output().is_some() && !self.shows_retry(writer, &schedule.faults[0]) {
-            return schedule.awaiting_unsent_output(writer, focus);
-        }
-        self.during_send(schedule, focus)
-    }
-
-    /// Lets a schedule start when a record is in the log, and its producer has yet to learn that.
-    fn during_send(&self, mut schedule: Schedule, focus: &Focus) -> Schedule {
-        if focus.replication_factor > 1 {
-            return schedule.awaiting(focus.leader(), Danger::WaitingWrite, focus);
-        }
-
-        // Without followers no write waits, so no condition shows that moment.
-        let first = &mut schedule.faults[0];
-        (first.when, first.after) = focus.start_after(self.variant.linger() + self.trip);
-        schedule
     }
 
     fn members_of(&self, group: &str) -> impl Iterator<Item = &'a Workload> {

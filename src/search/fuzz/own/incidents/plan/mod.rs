@@ -88,17 +88,11 @@ impl<'a> Planner<'a> {
     pub fn plan(&self, incident: Incident) -> Option<(Title, Vec<Planned>)> {
         let (title, long) = self.plan_with_own_lengths(incident)?;
 
+        // A frozen member has to miss its next poll, for which the links make no difference.
         let mut lengths = self.longer(Lengths::without_standstill);
-        match incident {
-            _ if self.has_slow_links => {}
-            // A frozen member has to miss its next poll, for which the links make no difference.
-            Incident::ClientFreeze => {
-                let missing_poll = self.longer(Lengths::without_limits).consumers;
-                lengths.consumers = lengths.consumers.max(missing_poll);
-            }
-            // Its send waits on, although another member has written that record.
-            Incident::StrandedWriter => lengths = self.lengths,
-            _ => {}
+        if incident == Incident::ClientFreeze && !self.has_slow_links {
+            let missing_poll = self.longer(Lengths::without_limits).consumers;
+            lengths.consumers = lengths.consumers.max(missing_poll);
         }
         let (_, short) = Planner { lengths, ..*self }.plan_with_own_lengths(incident)?;
 
@@ -125,10 +119,6 @@ impl<'a> Planner<'a> {
             }
             LostResponse => (whole, None, self.lost_responses()),
             Outage => (whole, Some(silent), self.outages(silent, self.lengths.servers)),
-            StrandedWriter => {
-                let kind = self.first_tolerated(&[FaultKind::Pause, FaultKind::Isolate]);
-                (whole, Some(kind), self.strandings(kind))
-            }
             LostDisks => {
                 let kind = FaultKind::LostDisk;
                 (whole, Some(kind), self.outages(kind, recovery))

@@ -125,41 +125,14 @@ impl<'a> Planner<'a> {
         schedules
     }
 
-    /// The death of a writer ends the wait of its send, but a writer that lives on waits for the
-    /// whole fault. That is the same in each rack, so each sort of writer gets one run.
-    pub(super) fn strandings(&self, kind: FaultKind) -> Vec<Schedule> {
-        let sides = self.sides(self.unit(0));
-        let busy = sides.iter().flat_map(|side| self.busy_in(&side.targets));
-        let writers = self.one_of_each_sort(busy, |client| {
-            let (topic, config) = client.writer()?;
-            let awaits_response = config.acks != Acks::Zero && client.program().is_none();
-            if awaits_response { Some(topic) } else { None }
-        });
-
-        let mut schedules = Vec::new();
-        for (writer, focus) in writers {
-            let side = sides.iter().find(|side| self.busy_in(&side.targets).contains(&writer));
-            let targets = &side.expect("it is from one of them").targets;
-            let faults = failures(kind, targets, focus.start(), self.lengths.servers, 1);
-            let plain = Schedule::new(faults, focus.at + self.lengths.servers);
-            schedules.push(self.during_send_of(writer, plain, &focus));
-        }
-        schedules
-    }
-
-    /// The clients in these racks that a run has shown at work.
-    fn busy_in(&self, targets: &[Target]) -> Vec<&'a Workload> {
+    /// One client in these racks for each sort of danger. Nearly every moment has work that is not
+    /// committed, so that counts only if there is no other.
+    fn endangered_in(&self, targets: &[Target]) -> Vec<(&'a Workload, Focus)> {
         let racks = targets.iter().filter(|target| matches!(target, Target::Rack(_)));
         let machines = racks.flat_map(|rack| topology::names(rack, self.variant)).collect_vec();
 
         let clients = self.variant.workloads.iter().filter(|it| machines.contains(&it.name));
-        clients.filter(|client| self.own_focus(client).is_some()).collect()
-    }
-
-    /// One client in these racks for each sort of danger. Nearly every moment has work that is not
-    /// committed, so that counts only if there is no other.
-    fn endangered_in(&self, targets: &[Target]) -> Vec<(&'a Workload, Focus)> {
-        let busy = self.busy_in(targets).into_iter();
+        let busy = clients.filter(|client| self.own_focus(client).is_some());
         let mut endangered = self.one_of_each_sort(busy, |client| {
             let writes = client.writer().map(|(topic, config)| (topic, config.transaction_timeout));
             Some((self.danger_of(client)?, writes))
