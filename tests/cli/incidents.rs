@@ -58,7 +58,10 @@ fn a_weakness_that_needs_a_long_load_is_found_before_the_seeds() {
 fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
     let scenario = MIN_ISR_1.replace("'lost-disk'", "'lost-disk', 'overload', 'member-crash'");
     let (_, text) = fuzz(&scenario, "--no-shrink");
-    assert!(text.contains("No incident has tried overload. Random schedules do."), "{text}");
+    assert!(
+        text.contains("No incident has tried overload. That needs random schedules."),
+        "{text}"
+    );
 }
 
 #[test]
@@ -90,6 +93,11 @@ fn a_table_says_that_it_leaves_out_the_send_of_a_member_in_a_frozen_rack() {
         let (_, text) = fuzz(&service(kind, key), "--seeds 1 --no-shrink");
         assert_eq!(text.contains(NOTE), has_note, "{kind} {key}: {text}");
     }
+
+    // FIXME: The table passes a limit that the next run breaks. That wait should end for both when
+    // the group has replaced the member.
+    let (_, report) = fuzz_json(&service("pause", "*"));
+    assert_eq!(row(&report, "outage")["result"], "passed");
 
     // The note is true: such a run fails, and passes with the limit that the note advises.
     let freeze = "\nfault = [{ at = '8s', when = 'rack(a).has-open-transaction', do = 'pause', \

@@ -245,9 +245,9 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
     ))
 }
 
-/// The note on the limited wait of a member that outlives the failure of its rack. The incidents
-/// leave it out, as they do for a member that freezes alone. No setting ends it, so it would fail
-/// every stage that is spread over racks.
+/// The note on the limited wait of a member that outlives the failure of its rack. No setting ends
+/// that wait, so an incident for it would fail every stage that is spread over racks. The incident
+/// of a member that freezes alone leaves it out too.
 fn stranded_send(variant: &Variant) -> Option<String> {
     let tolerance = variant.tolerance.as_ref()?;
     let can_outlive =
@@ -272,8 +272,9 @@ fn stranded_send(variant: &Variant) -> Option<String> {
 
     Some(format!(
         "If a rack freezes or is isolated while a member there sends to {}, that send waits until \
-         the fault ends. No incident is aimed at this, because other members take over. It can \
-         still fail a run, unless [expect] limits the write outage only for your other topics.",
+         the fault ends. The table can miss that, and a random schedule can fail by it. If it is \
+         enough that members elsewhere take over, limit the write outage only for your other \
+         topics.",
         list(&topics)
     ))
 }
@@ -294,7 +295,7 @@ fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let untried = untried_kinds(&table.tested, &table.own.variants[0]);
     let names = untried.iter().map(|kind| kind.name().to_owned()).collect_vec();
     if !names.is_empty() {
-        notes.push(format!("No incident has tried {}. Random schedules do.", list(&names)));
+        notes.push(format!("No incident has tried {}. That needs random schedules.", list(&names)));
     }
 
     let excluded = table.rows.iter().filter(|row| row.result == IncidentResult::Excluded);
