@@ -109,6 +109,59 @@ fn a_table_says_that_it_leaves_out_the_send_of_a_member_in_a_frozen_rack() {
     }
 }
 
+/// A short timeout for connections is enough for a dead broker, and not for a frozen one.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_wait_that_only_a_frozen_broker_causes_fails_and_gets_its_setting() {
+    let text = "# Writes continue within 25 s.
+        duration = '20s'
+        cluster = { controllers = 3, combined = true, racks = ['a', 'b', 'c'] }
+        topic = [{ name = 't', partitions = 3, replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 't', client = 'franz-go', rate = 6, keys = 40, \
+            acks = 'all', config = { DialTimeout = '2s' } }]
+        tolerate = { racks = 1, kinds = ['power-loss', 'pause'], clients = [] }
+        expect.'*' = { write-outage = '< 25s' }";
+
+    let (_, json) = fuzz(text, "--format json");
+    let report: Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(row(&report, "outage")["result"], "passed");
+    assert_eq!(row(&report, "frozen-servers")["result"], "failed");
+    assert_eq!(report["fixes"][0]["failed"], serde_json::json!([]), "{json}");
+
+    let (_, report) = fuzz_json(&text.replace("write-outage = '< 25s'", "lost = 0"));
+    assert!(row(&report, "frozen-servers").is_null(), "the file limits no wait");
+}
+
+/// One session serves both groups, and it is added for the limit of only one of them.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn each_line_of_a_list_names_the_limit_of_its_own_group() {
+    for (first, second) in [("processing-delay", "stall"), ("stall", "processing-delay")] {
+        let member = "kind = 'consume', topic = 't', clients = 2, \
+                      config = { 'auto.offset.reset' = 'earliest' }";
+        let text = format!(
+            "# Both groups continue soon.
+            duration = '20s'
+            topic = [{{ name = 't', partitions = 2, replication-factor = 3 }}]
+            workload = [{{ kind = 'produce', topic = 't', rate = 2, keys = 9, acks = 'all' }},
+                {{ {member}, group = 'one' }}, {{ {member}, group = 'two' }},
+                {{ {member}, group = 'unlimited' }}]
+            tolerate = {{ machines = 1, kinds = ['member-crash'], clients-away = '60s' }}
+            expect.'group=one' = {{ {first} = '< 30s' }}
+            expect.'group=two' = {{ {second} = '< 30s' }}"
+        );
+
+        let (_, output) = fuzz(&text, "");
+        let list = output.split_once(" Fix --set").expect(&output).1;
+        for (group, metric) in [("one", first), ("two", second)] {
+            let line = list.split_once(&format!("group {group} (java)")).expect(list).1;
+            let reason = line.split_once(", for ").expect(list).1;
+            assert!(reason.starts_with(&format!("{metric} in group {group}")), "{list}");
+        }
+        assert!(!list.contains("unlimited"), "{list}");
+    }
+}
+
 /// The window for this loss is as short as the work on one record.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]

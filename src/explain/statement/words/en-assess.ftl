@@ -1118,6 +1118,10 @@ incident-title = {$incident ->
         [crash] stay{incident-s} down
        *[other] {incident-verb}
         }
+    [frozen-servers] {$racks ->
+        [0] {incident-unit} {incident-verb}
+       *[other] the servers of {incident-unit} freeze
+        }
     [client-crash] {$struck_by ->
         [member-crash] a member crashes
        *[other] a client crashes

@@ -991,6 +991,10 @@ incident-title = {$incident ->
         [crash] 长时间宕机
        *[other] {incident-verb}
         }
+    [frozen-servers] {$racks ->
+        [0] {incident-unit}{incident-verb}
+       *[other] {incident-unit}的服务器卡住
+        }
     [client-crash] {$struck_by ->
         [member-crash] 一个组成员崩溃
        *[other] 客户端崩溃

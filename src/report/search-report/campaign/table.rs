@@ -311,7 +311,7 @@ fn marks(table: &Table, is_brief: bool) -> String {
     let mut sentences = Vec::new();
     if let Some(latency) = table.slow_latency().map(format_latency) {
         sentences.push(format!(
-            "Each incident also ran on links of {latency}, where only harm to records counts."
+            "The incidents also ran on links of {latency}, where only harm to records counts."
         ));
     }
     if table.rows.iter().flat_map(|row| &row.expectations).any(|cell| cell.needs_slow_links) {

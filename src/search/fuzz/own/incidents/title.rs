@@ -25,6 +25,8 @@ pub enum Incident {
     LostResponse,
     /// All that the budget allows falls silent for a long time.
     Outage,
+    /// The same servers freeze, so they accept connections and never respond.
+    FrozenServers,
     LostDisks,
     Coordinator,
     Controller,

@@ -119,6 +119,8 @@ impl<'a> Planner<'a> {
             }
             LostResponse => (whole, None, self.lost_responses()),
             Outage => (whole, Some(silent), self.outages(silent, self.lengths.servers)),
+            FrozenServers if silent == FaultKind::Pause => return None,
+            FrozenServers => (whole, Some(FaultKind::Pause), self.freezes()),
             LostDisks => {
                 let kind = FaultKind::LostDisk;
                 (whole, Some(kind), self.outages(kind, recovery))

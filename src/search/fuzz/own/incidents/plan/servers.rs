@@ -8,6 +8,7 @@ use faultline_scenario::{
     Comparison, Condition, Danger, Fault, FaultKind, Links, ProcessAction, Roll, Target, Timeouts,
     When, Workload, topology,
 };
+use faultline_trial::limits::limits_harm;
 use itertools::Itertools as _;
 
 use super::placement::Side;
@@ -123,6 +124,22 @@ impl<'a> Planner<'a> {
             }
         }
         schedules
+    }
+
+    /// No timeout of a connection ends the wait for a frozen broker, as it does for a dead one.
+    /// Only waits differ from an outage, so a file that limits none gets no run.
+    pub(super) fn freezes(&self) -> Vec<Schedule> {
+        if self.variant.expect.iter().all(limits_harm) {
+            return Vec::new();
+        }
+
+        let length = self.lengths.servers;
+        let freeze = |Side { focus, brokers, controllers, .. }: Side<'_>| {
+            let servers = [brokers, controllers].concat();
+            let faults = failures(FaultKind::Pause, &servers, focus.start(), length, 1);
+            Schedule::new(faults, focus.at + length)
+        };
+        self.sides(self.unit(0)).into_iter().map(freeze).collect()
     }
 
     /// One client in these racks for each sort of danger. Nearly every moment has work that is not
