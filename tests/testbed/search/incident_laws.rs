@@ -2,8 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use faultline_experiment::repair_table;
 use faultline_explore::{Options, Outcome, Space};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::incidents::{Incident, Table};
@@ -219,6 +221,37 @@ fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
         let waits = waits_by_chance((&busy, Service::scenario), limit, outage, seed);
         Some(passes_below((&endless, Service::scenario), limit, *waits.first()?))
     });
+}
+
+/// The first table has only one row, so the table with its list finds the crashes.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_setting_of_a_later_round_names_a_limit_only_for_the_group_that_needs_it() {
+    let member = "kind = 'consume', topic = 't', clients = 2";
+    let text = format!(
+        "# One group continues soon.
+        duration = '20s'
+        topic = [{{ name = 't', partitions = 2, replication-factor = 3 }}]
+        workload = [{{ kind = 'produce', topic = 't', rate = 2, keys = 9, acks = 'all', \
+                client = 'librdkafka' }},
+            {{ {member}, group = 'one' }}, {{ {member}, group = 'other' }}]
+        tolerate = {{ machines = 1, kinds = ['lost-response', 'member-crash'] }}
+        expect = {{ '*' = {{ duplicated = 0 }}, 'group=one' = {{ stall = '< 30s' }} }}"
+    );
+    let scenario = parse("case", "", &text).unwrap();
+    let workers = Arc::new(Workers::new(1));
+    let mut table = Table::new(&scenario, 0, 1).unwrap();
+    table.incidents = vec![Incident::LostResponse];
+    table.play_all(&workers);
+
+    let list = repair_table((&scenario, &text), 0, (&table, &[]), &workers, &|_| ()).unwrap().list;
+    let sessions = list.steps.iter().filter(|it| it.change.as_str().starts_with("session."));
+    assert_eq!(
+        Vec::from_iter(sessions.map(|step| step.limits.join(", "))),
+        ["stall in group one", ""],
+        "{:?}",
+        list.steps
+    );
 }
 
 /// Each has the keys of its producer, those of a group, and the kinds that it tolerates.

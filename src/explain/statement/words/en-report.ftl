@@ -181,6 +181,7 @@ step-with-owner = {$change} for {$owner}
 step-removal = remove {$name}
 step-before = was {$value}
 step-limits = for {$limits}
+step-precaution = as a precaution
 all-steps = all of these
 comparison =
     .title = Before and after

@@ -169,6 +169,7 @@ step-with-owner = {$owner}：{$change}
 step-removal = 删除 {$name}
 step-before = 原为 {$value}
 step-limits = 针对 {$limits}
+step-precaution = 作为预防
 all-steps = 以上全部
 comparison =
     .title = 改动前后

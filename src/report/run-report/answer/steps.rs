@@ -88,7 +88,11 @@ impl Steps {
         let remark = |row: &StepRow| {
             let before =
                 row.before.iter().map(|it| language.say("step-before", json!({ "value": it })));
-            let limits = language.say("step-limits", json!({ "limits": row.limits }));
+            let limits = if row.limits.is_empty() {
+                language.plain("step-precaution")
+            } else {
+                language.say("step-limits", json!({ "limits": row.limits }))
+            };
             before.chain([limits]).join(&language.plain("comma"))
         };
 

@@ -108,7 +108,9 @@ impl List<'_> {
 
         self.without_fix.extend(searched);
         if first_goal.is_some() || remaining.len() < broken(failure).len() {
-            self.witnesses.push(Witness { trial: failure.clone(), remaining, goal: first_goal });
+            let trial = failure.clone();
+            let witness = Witness { trial, remaining, goal: first_goal, judges_all_parts: false };
+            self.witnesses.push(witness);
         }
     }
 

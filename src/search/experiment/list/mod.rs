@@ -157,6 +157,8 @@ struct Witness {
     remaining: Vec<String>,
     /// The goal of its first search. It is `None` if an earlier part was enough.
     goal: Option<Goal>,
+    /// It has needed a part that was added for another limit.
+    judges_all_parts: bool,
 }
 
 impl List<'_> {

@@ -9,14 +9,6 @@ use super::worst::are_worst;
 use super::{List, Witness, broken, changed, play};
 use crate::parts::{Parts, SUBJECTS_MAX};
 
-/// The witnesses on which a smaller list is tried.
-struct Judges {
-    /// Says for each witness whether it is the [worst](are_worst) of its sort.
-    worst: Vec<bool>,
-    /// These have needed a part that was added for another limit.
-    of_all_parts: Vec<usize>,
-}
-
 impl List<'_> {
     /// A part is tried only on the runs that are likely to need it. So the smaller list must also
     /// repair the `saved` failures and those that have added a part. If one of them fails, all
@@ -29,10 +21,9 @@ impl List<'_> {
         decisive.retain(|index| is_decisive(&self.witnesses[*index]));
 
         let whole = self.parts.clone();
-        let worst = are_worst(&Vec::from_iter(self.witnesses.iter().map(|it| &it.trial)));
-        let mut judges = Judges { worst, of_all_parts: Vec::new() };
+        let worst = &are_worst(&Vec::from_iter(self.witnesses.iter().map(|it| &it.trial)));
         loop {
-            self.drop_needless_parts(&judges);
+            self.drop_needless_parts(worst);
             let variant = self.file.variant();
             if self.parts.change(variant) == whole.change(variant) {
                 break;
@@ -42,7 +33,7 @@ impl List<'_> {
                 |index: &usize| !self.witnesses[*index].newly_broken(&self.parts).is_empty();
             let has_failed = self.workers.map(&decisive, fails);
             let Some(place) = has_failed.iter().position(|has_failed| *has_failed) else { break };
-            judges.of_all_parts.push(decisive.remove(place));
+            self.witnesses[decisive.remove(place)].judges_all_parts = true;
             self.parts = whole.clone();
         }
         self.earlier_witnesses = self.witnesses.len();
@@ -50,7 +41,8 @@ impl List<'_> {
 
     /// The witnesses of a later round have the earlier list, so they can only judge its new parts.
     /// They also show that the earlier runs have missed some need, so those parts stay wide.
-    fn drop_needless_parts(&mut self, judges: &Judges) {
+    /// A topic or a group that no run needs then has no limit as its reason.
+    fn drop_needless_parts(&mut self, worst: &[bool]) {
         // A part may be there only because a later one requires it, as idempotence does `acks=all`.
         for nth in (0..self.parts.len()).rev() {
             if self.parts[nth].case < self.earlier_witnesses {
@@ -58,19 +50,19 @@ impl List<'_> {
             }
 
             let fewer = self.parts.without(nth);
-            let Some((witness, limits)) = self.first_to_fail(&fewer, nth, None, judges) else {
+            let Some((witness, limits)) = self.first_to_fail(&fewer, nth, None, worst) else {
                 self.parts = fewer;
                 continue;
             };
             if self.earlier_witnesses == 0 {
                 self.parts[nth].case = witness;
                 self.parts[nth].limits = limits;
-                self.drop_needless_subjects(nth, judges);
             }
+            self.drop_needless_subjects(nth, worst);
         }
     }
 
-    fn drop_needless_subjects(&mut self, nth: usize, judges: &Judges) {
+    fn drop_needless_subjects(&mut self, nth: usize, worst: &[bool]) {
         let variant = self.file.variant();
         let subjects = self.parts[nth].subjects(variant);
 
@@ -89,31 +81,33 @@ impl List<'_> {
             let alike = || subjects.iter().filter(|other| is_alike(subject, other));
             let without = |parts: Parts<usize>, it: &View| parts.without_subject(nth, *it, variant);
             let Some(fewer) = alike().try_fold(self.parts.clone(), without) else { continue };
-            match self.first_to_fail(&fewer, nth, Some(*subject), judges) {
-                Some((_, limits)) => {
-                    self.parts[nth].of_subjects.extend(alike().map(|it| (*it, limits.clone())));
+            let limits = match self.first_to_fail(&fewer, nth, Some(*subject), worst) {
+                Some((_, limits)) => limits,
+                None if self.earlier_witnesses > 0 => Vec::new(),
+                None => {
+                    self.parts = fewer;
+                    continue;
                 }
-                None => self.parts = fewer,
-            }
+            };
+            self.parts[nth].of_subjects.extend(alike().map(|it| (*it, limits.clone())));
         }
     }
 
     /// A witness that breaks some limit only with `fewer` parts, and those limits. It plays the
-    /// witness of the `nth` part, and then those of the `judges` that have broken its limits, if
-    /// need be for one `subject`, or that judge all parts.
+    /// witness of the `nth` part, the `worst` others that have broken its limits, if need be for
+    /// one `subject`, and those that judge all parts.
     fn first_to_fail(
         &self,
         fewer: &Parts<usize>,
         nth: usize,
         subject: Option<View>,
-        judges: &Judges,
+        worst: &[bool],
     ) -> Option<(usize, Vec<BrokenLimit>)> {
         let part = &self.parts[nth];
         let is_alike = |&index: &usize| {
-            let has_broken = self.witnesses[index].has_broken(&part.limits, subject);
-            let is_judge =
-                (judges.worst[index] && has_broken) || judges.of_all_parts.contains(&index);
-            index != part.case && is_judge
+            let witness = &self.witnesses[index];
+            let is_likely = worst[index] && witness.has_broken(&part.limits, subject);
+            index != part.case && (is_likely || witness.judges_all_parts)
         };
         let mut likely = vec![part.case];
         likely.extend((0..self.witnesses.len()).filter(is_alike));
