@@ -614,7 +614,7 @@ fn with_thirteen_limits_a_row_names_only_those_that_it_breaks() {
     let table = |options: &str| {
         let output = shell(&format!("faultline fuzz mine.toml --no-shrink {options}"), &here);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        text.split_once("Each incident also").expect(&text).0.to_owned()
+        text.split_once("The incidents also").expect(&text).0.to_owned()
     };
 
     let brief = table("");
