@@ -122,7 +122,8 @@ pub struct Step {
     pub before: Option<String>,
     /// The command that makes the change, or the line for a file or for an application's source.
     pub line: Option<String>,
-    /// The expectations that fail without it, or else the metric of the harm.
+    /// The expectations that fail without it, or else the metric of the harm. A precaution has
+    /// none.
     pub limits: Vec<String>,
 }
 

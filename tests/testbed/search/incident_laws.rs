@@ -229,14 +229,17 @@ fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
 fn a_setting_of_a_later_round_names_a_limit_only_for_the_group_that_needs_it() {
     let member = "kind = 'consume', topic = 't', clients = 2";
     let text = format!(
-        "# One group continues soon.
+        "# Two groups continue soon.
         duration = '20s'
         topic = [{{ name = 't', partitions = 2, replication-factor = 3 }}]
         workload = [{{ kind = 'produce', topic = 't', rate = 2, keys = 9, acks = 'all', \
                 client = 'librdkafka' }},
-            {{ {member}, group = 'one' }}, {{ {member}, group = 'other' }}]
+            {{ {member}, group = 'one' }}, {{ {member}, group = 'two' }},
+            {{ {member}, group = 'unlimited' }}]
         tolerate = {{ machines = 1, kinds = ['lost-response', 'member-crash'] }}
-        expect = {{ '*' = {{ duplicated = 0 }}, 'group=one' = {{ stall = '< 30s' }} }}"
+        expect.'*' = {{ duplicated = 0 }}
+        expect.'group=one' = {{ stall = '< 30s' }}
+        expect.'group=two' = {{ processing-delay = '< 30s' }}"
     );
     let scenario = parse("case", "", &text).unwrap();
     let workers = Arc::new(Workers::new(1));
@@ -248,7 +251,7 @@ fn a_setting_of_a_later_round_names_a_limit_only_for_the_group_that_needs_it() {
     let sessions = list.steps.iter().filter(|it| it.change.as_str().starts_with("session."));
     assert_eq!(
         Vec::from_iter(sessions.map(|step| step.limits.join(", "))),
-        ["stall in group one", ""],
+        ["stall in group one", "processing-delay in group two", ""],
         "{:?}",
         list.steps
     );

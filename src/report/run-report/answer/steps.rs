@@ -131,7 +131,10 @@ impl Comparison {
         let word = |name: &str| language.label("comparison", name);
         let cells = |row: &StepRow| {
             let before = row.before.clone().unwrap_or_else(|| "–".to_owned());
-            vec![row.owner.clone(), row.change.clone(), before, row.limits.clone()]
+            let is_precaution = row.limits.is_empty();
+            let reason =
+                if is_precaution { language.plain("step-precaution") } else { row.limits.clone() };
+            vec![row.owner.clone(), row.change.clone(), before, reason]
         };
         let mut tables = vec![Table {
             header: ["owner", "change", "was", "limits"].map(word).into(),
