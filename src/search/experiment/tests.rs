@@ -137,8 +137,11 @@ fn more_retries_get_the_warning_that_holds_for_each_library() {
                 client = '{library}', config = {{ 'enable.idempotence' = {is_idempotent} }} }}]"
         );
         let variant = &faultline_scenario::parse("case", "", &text).unwrap().variants[0];
-        let more = Edit::new(Place::Producer, "retries", "100");
-        let change = Change::of(vec![Edit { caveat: Some(RETRY_REPEATS), ..more }]);
+        let change = Change::of(vec![Edit {
+            topics: vec!["t".to_owned()],
+            caveat: Some(RETRY_REPEATS),
+            ..Edit::new(Place::Producer, "retries", "100")
+        }]);
 
         let mut caveats = change.caveats([variant, variant]);
         caveats.retain(|name| name.starts_with("retry-"));
