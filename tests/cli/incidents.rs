@@ -66,10 +66,14 @@ fn a_table_names_the_tolerated_kinds_that_it_has_not_tried() {
 
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_table_says_that_it_leaves_out_the_send_of_a_member_in_a_frozen_rack() {
-    const NOTE: &str = "while a member there sends to out, that send waits until the fault ends";
-    let service = |kind: &str, key: &str| {
-        format!(
+fn the_send_of_a_member_in_a_living_rack_fails_table_and_run_only_if_nobody_can_take_over() {
+    for (kind, racks, code) in [
+        ("pause", "['a', 'b']", 0),
+        ("isolate", "['a', 'b']", 0),
+        ("pause", "'a'", 1),
+        ("isolate", "'a'", 1),
+    ] {
+        let service = format!(
             "# Writes continue within two minutes.
             duration = '20s'
             cluster = {{ controllers = 3, racks = ['a', 'b', 'c'], \
@@ -78,34 +82,22 @@ fn a_table_says_that_it_leaves_out_the_send_of_a_member_in_a_frozen_rack() {
                 {{ name = 'out', replication-factor = 3 }}]
             workload = [{{ kind = 'produce', topic = 'in', rate = 2, acks = 'all' }},
                 {{ kind = 'consume', topic = 'in', group = 'stage', clients = 2, \
-                    rack = ['a', 'b'], output = 'out', commit = 'transaction' }}]
+                    rack = {racks}, output = 'out', commit = 'transaction' }}]
             tolerate = {{ racks = 1, kinds = ['power-loss', '{kind}'], clients = [] }}
-            expect.'{key}' = {{ write-outage = '< 2m' }}"
-        )
-    };
+            expect.'*' = {{ write-outage = '< 2m' }}"
+        );
+        let (_, report) = fuzz_json(&service);
+        let rows = report["incidents"].as_array().unwrap().iter();
+        let red = rows.filter(|row| row["result"] == "failed").map(|row| &row["name"]);
+        assert_eq!(Vec::from_iter(red), ["stranded-client"].repeat(code), "{kind} {racks}");
 
-    for (kind, key, has_note) in [
-        ("pause", "*", true),
-        ("isolate", "topic=out", true),
-        ("pause", "topic=in", false),
-        ("crash", "*", false),
-    ] {
-        let (_, text) = fuzz(&service(kind, key), "--seeds 1 --no-shrink");
-        assert_eq!(text.contains(NOTE), has_note, "{kind} {key}: {text}");
-    }
-
-    // FIXME: The table passes a limit that the next run breaks. That wait should end for both when
-    // the group has replaced the member.
-    let (_, report) = fuzz_json(&service("pause", "*"));
-    assert_eq!(row(&report, "outage")["result"], "passed");
-
-    // The note is true: such a run fails, and passes with the limit that the note advises.
-    let freeze = "\nfault = [{ at = '8s', when = 'rack(a).has-open-transaction', do = 'pause', \
-                  target = 'rack(a)', for = '130s' }]";
-    for (key, code) in [("*", 1), ("topic=in", 0)] {
-        let here = directory_with(&(service("pause", key).replace("20s", "150s") + freeze));
+        let fault = format!(
+            "\nfault = [{{ at = '8s', when = 'rack(a).has-open-transaction', do = '{kind}', \
+             target = 'rack(a)', for = '130s' }}]"
+        );
+        let here = directory_with(&(service.replace("20s", "150s") + &fault));
         let output = shell("faultline run mine.toml --seeds 1 --no-experiments", &here);
-        assert_eq!(output.status.code(), Some(code), "{}", on_one_line(&output));
+        assert_eq!(output.status.code(), Some(code as i32), "{}", on_one_line(&output));
     }
 }
 

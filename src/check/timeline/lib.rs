@@ -26,6 +26,7 @@
 //! This crate does not know whether something is allowed, or how it is worded. The fuzzer's
 //! cross-check computes the metrics again without it.
 
+mod absences;
 pub mod commits;
 pub mod deliveries;
 pub mod errors;
@@ -88,6 +89,7 @@ pub struct Timeline {
     records: records::Records,
     target: records::Records,
     writes: writes::Writes,
+    absences: absences::Absences,
     leaders: leaders::Leaders,
     logs: logs::Logs,
     groups: groups::Groups,
@@ -126,6 +128,7 @@ impl Timeline {
     pub fn new(variant: &Variant) -> Timeline {
         Timeline {
             writes: writes::Writes::new(variant),
+            absences: absences::Absences::new(variant),
             groups: groups::Groups::new(variant),
             logs: logs::Logs::new(variant),
             mirror: mirror::Mirrored::new(variant).map(Box::new),
@@ -219,6 +222,7 @@ impl Timeline {
         self.count_error(event);
         self.records.apply(now, event, |value| self.writes.wanted_at(event.machine, value));
         self.writes.apply(now, event.machine, what);
+        self.absences.apply(now, event);
         self.groups.apply(now, event, &mut self.deliveries);
     }
 

@@ -21,7 +21,11 @@ const MEMBER: &str = "consumer-1";
 
 /// The timeline of steps that are separated by commas.
 fn after(script: &str) -> Timeline {
-    let scenario = faultline_scenario::parse("script", "", SCENARIO).unwrap();
+    after_in(SCENARIO, script)
+}
+
+fn after_in(scenario: &str, script: &str) -> Timeline {
+    let scenario = faultline_scenario::parse("script", "", scenario).unwrap();
     let mut timeline = Timeline::new(&scenario.variants[0]);
     let begins = ["0 begins", "0 starts", "0 owns a"].into_iter();
     for step in begins.chain(script.split(',')) {
@@ -72,6 +76,18 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
         "acked" => acked,
         "other-sent" => ("producer-2", sent.1),
         "other-acked" => ("producer-2", acked.1),
+        "member-sent" => (MEMBER, sent.1),
+        "member-acked" => (MEMBER, acked.1),
+        "fault" | "fault-ends" => {
+            let index = value as usize;
+            let targets = words[1..words.len() - 1].iter().map(ToString::to_string).collect();
+            let what = if words[0] == "fault" {
+                FaultStarted { index, targets }
+            } else {
+                FaultEnded { index, targets }
+            };
+            (faultline_trace::SUPERVISOR, what)
+        }
         "times-out" => ("producer-1", Failed { partition, value, error }),
         "begins" => ("supervisor", Phase(faultline_trace::Phase::Workload)),
         "ends" => ("supervisor", Phase(faultline_trace::Phase::FinalRead)),
@@ -106,6 +122,35 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
 fn outages(script: &str) -> Vec<Vec<u64>> {
     let seconds = |own: Vec<writes::Chain>| own.iter().map(|it| it.length().as_secs()).collect();
     after(script).write_outages().into_iter().map(seconds).collect()
+}
+
+#[test]
+fn the_wait_of_a_member_that_another_can_replace_counts_from_its_return() {
+    const STAGE: &str = "# A stage.
+        topic = [{ name = 'in', replication-factor = 3 }, { name = 't', replication-factor = 3 }]
+        workload = [{ kind = 'produce', topic = 'in', records = 1, acks = 'all' },
+            { kind = 'consume', topic = 'in', group = 'g', clients = 2, output = 't', \
+                commit = 'transaction' }]
+        fault = [{ at = '1s', do = 'pause', target = 'client(consumer-1)' },
+            { at = '1s', do = 'isolate', target = 'client(consumer-1)' },
+            { at = '2s', do = 'resume', target = 'client(consumer-1)' }]";
+
+    for (faults, seconds) in [
+        ("10 fault consumer-1 0, 50 fault-ends 0", 10),
+        ("10 fault consumer-1 1, 50 fault-ends 1", 10),
+        ("10 fault consumer-1 0", 0),
+        ("10 fault consumer-1 0, 20 fault consumer-1 2", 40),
+        ("10 fault consumer-1 1, 20 fault consumer-1 2", 0),
+        ("10 fault consumer-1 0, 30 starts", 30),
+        ("10 fault consumer-1 0, 20 fault consumer-1 1, 30 fault-ends 0, 40 fault-ends 1", 20),
+        // It was an outage before.
+        ("12 fault consumer-1 0, 50 fault-ends 0", 50),
+        ("10 fault consumer-1 consumer-2 0, 50 fault-ends 0", 50),
+        ("10 fault consumer-2 0, 50 fault-ends 0", 50),
+    ] {
+        let script = format!("10 member-sent a 0, {faults}, 60 member-acked a 0");
+        assert_eq!(after_in(STAGE, &script).longest_write_outage().as_secs(), seconds, "{faults}");
+    }
 }
 
 #[test]

@@ -18,6 +18,8 @@
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
 //!   ends it, or that adds its offsets.
 //! - A member's failed output stops counting when the member loses the partitions of its input.
+//! - The crash of a member ends its wait. If it is frozen or isolated and another can take over,
+//!   its wait counts from its return.
 //! - A producer with acks=0 waits for nothing.
 
 use std::ops::Range;
@@ -114,11 +116,13 @@ impl Timeline {
     pub(crate) fn outages_of_producers(&self) -> Vec<Vec<Outage>> {
         let mut all = vec![Vec::new(); self.writes.created.len()];
         for partition in &self.writes.partitions {
-            let outages = &mut all[partition.created];
-            outages.extend_from_slice(&partition.outages);
-            if let Some(current) = self.writes.current_outage(partition, self.now) {
-                outages.push(current);
-            }
+            let current = self.writes.current_outage(partition, self.now);
+            let counted = partition.outages.iter().copied().chain(current).filter_map(|whole| {
+                let from =
+                    self.absences.counted_from(whole.producer, whole.from, partition.limit)?;
+                Some(Outage { from, ..whole }).filter(|outage| outage.length() > partition.limit)
+            });
+            all[partition.created].extend(counted);
         }
 
         all.retain(|outages| !outages.is_empty());

@@ -112,6 +112,15 @@ impl Variant {
         self.producers().map(|(.., config)| config.linger).max().unwrap_or_default()
     }
 
+    /// The other members of a client's group.
+    pub fn peers_of(&self, client: &Workload) -> impl Iterator<Item = &Workload> {
+        fn group(client: &Workload) -> Option<&String> {
+            client.membership().map(|membership| &membership.group)
+        }
+        let others = self.workloads.iter().filter(|other| other.name != client.name);
+        others.filter(|other| group(other).is_some() && group(other) == group(client))
+    }
+
     /// Whether any client writes in transactions.
     pub fn has_transactions(&self) -> bool {
         self.workloads.iter().any(|workload| workload.transactional_id().is_some())

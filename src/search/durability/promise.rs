@@ -43,8 +43,8 @@ pub fn need_of(incident: Incident) -> Need {
         NoFault | Deployment | SlowBroker | LostResponse | ClientCrash | ClientFreeze
         | ClientCut => Need::Leader,
         // A coordinator leads other partitions too, and so does a controller that is a broker.
-        OwnFaults | RollingRestart | LeaderCrash | Outage | FrozenServers | LostDisks
-        | Coordinator | Controller | SplitNetwork => Need::Isr,
+        OwnFaults | RollingRestart | LeaderCrash | Outage | FrozenServers | StrandedClient
+        | LostDisks | Coordinator | Controller | SplitNetwork => Need::Isr,
         CutThenFailure | ShrunkenIsr => Need::TwoReplicas,
         AllReplicas => Need::Disks,
     }

@@ -1,9 +1,8 @@
 //! A search changes more than the faults of a user's scenario. It also makes the load longer, slows
 //! the links, and takes clients away. This module says which limits a run can then still check.
 //!
-//! `[expect]` can add runs to a search, but never takes one away. Instead, the scenario of each run
-//! has only the expectations that this run can check. So a saved failure fails by itself, and for
-//! the same reason as in the search.
+//! The scenario of each run has only the expectations that this run can check. So a saved failure
+//! fails by itself, and for the same reason as in the search.
 
 use faultline_scenario::{Expectation, Scenario, Variant, Workload};
 use faultline_verdict::{Check, CheckedRun, Metric, Obstacle};

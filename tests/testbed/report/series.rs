@@ -108,6 +108,9 @@ fn the_series_of_drawn_runs_add_up_to_their_metrics() {
             let marked: u64 = marks.flat_map(|it| &it.counts).map(|(_, count)| count).sum();
             let all = run.metrics.total(harm).amount;
             assert!(marked <= all, "{place}: {marked} of {all} {harm:?}");
+            if marked < all {
+                println!("{place}: {marked} of {all} {harm:?} have a mark");
+            }
             *seen.entry("harmed").or_default() += all;
             *seen.entry("marked").or_default() += marked;
         }

@@ -2,10 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use faultline_experiment::repair_table;
 use faultline_explore::{Options, Outcome, Space};
 use faultline_fuzz::generate::service::{Service, Settings};
 use faultline_fuzz::own::incidents::{Incident, Table};
@@ -22,7 +20,7 @@ use crate::search::explore::pool;
 use crate::search::search_laws::{play_until, table_until};
 
 /// A service without faults whose load has no end, and whose racks may lose power in turn.
-fn in_danger(mut service: Service) -> Service {
+pub fn in_danger(mut service: Service) -> Service {
     service.remove_records();
     service.faults.clear();
     service.tolerate = "racks = 1\nkinds = ['power-loss']".to_owned();
@@ -141,7 +139,7 @@ fn a_limit_that_a_rack_breaks_at_a_random_moment_makes_the_table_red() {
 }
 
 /// A producer in a rack waits for the whole of nearly any outage, which hides all other waits.
-fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
+pub fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
     let variant = &mut scenario.variants[0];
     for producer in variant.workloads.iter().filter(|client| client.load().is_some()) {
         variant.cluster.client_racks.remove(&producer.name);
@@ -149,18 +147,53 @@ fn without_racks_of_producers(mut scenario: Scenario) -> Scenario {
     scenario
 }
 
-/// The table plays only the power loss of these racks.
+/// A service whose racks may lose power, and may also freeze or be isolated. The row `outage` plays
+/// only the first. Returns that other fault too.
+fn with_living_racks(mut service: Service, seed: u64) -> (Service, Outage) {
+    let action = ["pause", "isolate"][seed as usize % 2];
+    service = in_danger(service);
+    service.tolerate = format!("racks = 1\nkinds = ['power-loss', '{action}']\nclients = []");
+    (service, Outage { action, latest_ms: 30_000, length_s: 100 })
+}
+
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_delay_that_a_frozen_or_isolated_rack_causes_makes_the_table_red_too() {
+fn a_wait_that_a_frozen_or_isolated_rack_causes_makes_the_table_red_too() {
     let read: Read = |service| without_racks_of_producers(service.scenario());
-    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
-        let action = ["pause", "isolate"][seed as usize % 2];
-        let mut service = in_danger(service_of(Settings::Any, seed));
-        service.tolerate = format!("racks = 1\nkinds = ['power-loss', '{action}']");
+    for metric in [Metric::WriteOutage, Metric::ProcessingDelay] {
+        assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
+            let (service, outage) = with_living_racks(service_of(Settings::Any, seed), seed);
+            let waits = waits_by_chance((&service, read), (None, metric), outage, seed);
+            Some(passes_below((&service, read), (None, metric), *waits.first()?))
+        });
+    }
+}
 
-        let limit = (None, Metric::ProcessingDelay);
-        let outage = Outage { action, latest_ms: 30_000, length_s: 100 };
+/// Nobody can take over from these members, so their sends wait for the whole fault.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn the_write_outage_of_a_stage_in_one_living_rack_makes_the_table_red() {
+    let read: Read = |service| {
+        let mut scenario = without_racks_of_producers(service.scenario());
+        let variant = &mut scenario.variants[0];
+        for member in variant.workloads.iter().filter(|client| client.output().is_some()) {
+            variant.cluster.client_racks.insert(member.name.clone(), "a".to_owned());
+        }
+        scenario
+    };
+    assert_nearly_all_are_red(&sample(1, seeds_of_quick_stages().take(10)), |&seed| {
+        let (service, _) = with_living_racks(service_of(Settings::Any, seed), seed);
+        Some(passes_below((&service, read), (None, Metric::WriteOutage), 100_000))
+    });
+}
+
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_commit_outage_in_an_isolated_rack_makes_the_table_red() {
+    let read: Read = |service| without_racks_of_producers(service.scenario());
+    let limit = (None, Metric::CommitOutage);
+    assert_nearly_all_are_red(&sample(1, (1..20).step_by(2)), |&seed| {
+        let (service, outage) = with_living_racks(service_of(Settings::Any, seed), seed);
         let waits = waits_by_chance((&service, read), limit, outage, seed);
         Some(passes_below((&service, read), limit, *waits.first()?))
     });
@@ -221,40 +254,6 @@ fn a_limit_on_only_the_reader_of_a_busy_stage_makes_the_table_red_too() {
         let waits = waits_by_chance((&busy, Service::scenario), limit, outage, seed);
         Some(passes_below((&endless, Service::scenario), limit, *waits.first()?))
     });
-}
-
-/// The first table has only one row, so the table with its list finds the crashes.
-#[test]
-#[ignore = "slow; `cargo xtask test system` runs it"]
-fn a_setting_of_a_later_round_names_a_limit_only_for_the_group_that_needs_it() {
-    let member = "kind = 'consume', topic = 't', clients = 2";
-    let text = format!(
-        "# Two groups continue soon.
-        duration = '20s'
-        topic = [{{ name = 't', partitions = 2, replication-factor = 3 }}]
-        workload = [{{ kind = 'produce', topic = 't', rate = 2, keys = 9, acks = 'all', \
-                client = 'librdkafka' }},
-            {{ {member}, group = 'one' }}, {{ {member}, group = 'two' }},
-            {{ {member}, group = 'unlimited' }}]
-        tolerate = {{ machines = 1, kinds = ['lost-response', 'member-crash'] }}
-        expect.'*' = {{ duplicated = 0 }}
-        expect.'group=one' = {{ stall = '< 30s' }}
-        expect.'group=two' = {{ processing-delay = '< 30s' }}"
-    );
-    let scenario = parse("case", "", &text).unwrap();
-    let workers = Arc::new(Workers::new(1));
-    let mut table = Table::new(&scenario, 0, 1).unwrap();
-    table.incidents = vec![Incident::LostResponse];
-    table.play_all(&workers);
-
-    let list = repair_table((&scenario, &text), 0, (&table, &[]), &workers, &|_| ()).unwrap().list;
-    let sessions = list.steps.iter().filter(|it| it.change.as_str().starts_with("session."));
-    assert_eq!(
-        Vec::from_iter(sessions.map(|step| step.limits.join(", "))),
-        ["stall in group one", "processing-delay in group two", ""],
-        "{:?}",
-        list.steps
-    );
 }
 
 /// Each has the keys of its producer, those of a group, and the kinds that it tolerates.

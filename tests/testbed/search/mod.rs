@@ -7,6 +7,7 @@ pub mod fixes;
 mod fuzz;
 mod gate;
 mod incident_laws;
+mod list_laws;
 mod operators;
 pub mod search_laws;
 mod weakenings;

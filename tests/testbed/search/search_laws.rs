@@ -57,7 +57,7 @@ fn fails(service: &Service) -> bool {
 }
 
 /// A number that differs between services, for the choices that a law makes.
-fn dice(service: &Service) -> usize {
+pub fn dice(service: &Service) -> usize {
     service.faults[0].at.as_millis() as usize
 }
 

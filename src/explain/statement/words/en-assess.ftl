@@ -1122,6 +1122,7 @@ incident-title = {$incident ->
         [0] {incident-unit} {incident-verb}
        *[other] the servers of {incident-unit} freeze
         }
+    [stranded-client] {incident-unit} {incident-verb} with its clients
     [client-crash] {$struck_by ->
         [member-crash] a member crashes
        *[other] a client crashes

@@ -995,6 +995,7 @@ incident-title = {$incident ->
         [0] {incident-unit}{incident-verb}
        *[other] {incident-unit}的服务器卡住
         }
+    [stranded-client] {incident-unit}连同其中的客户端{incident-verb}
     [client-crash] {$struck_by ->
         [member-crash] 一个组成员崩溃
        *[other] 客户端崩溃

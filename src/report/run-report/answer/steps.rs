@@ -21,7 +21,11 @@ struct StepRow {
     owner: String,
     change: String,
     before: Option<String>,
+    /// The limits that need it, or else the words for a precaution.
     limits: String,
+    /// The same as a phrase.
+    #[serde(skip)]
+    purpose: String,
     #[serde(skip)]
     line: Option<String>,
     #[serde(skip)]
@@ -57,13 +61,22 @@ struct Table {
 
 impl Steps {
     pub fn of(steps: &[Step], language: Language) -> Steps {
-        let row = |step: &Step| StepRow {
-            owner: language.say("step-owner", json!(step.owner)),
-            change: step.change.get(language).to_owned(),
-            before: step.before.clone(),
-            line: step.line.clone(),
-            is_of_operator: step.owner == Owner::Operator,
-            limits: step.limits.join(&language.plain("comma")),
+        let row = |step: &Step| {
+            let (limits, purpose) = if step.limits.is_empty() {
+                (language.plain("step-precaution"), language.plain("step-precaution"))
+            } else {
+                let limits = step.limits.join(&language.plain("comma"));
+                (limits.clone(), language.say("step-limits", json!({ "limits": limits })))
+            };
+            StepRow {
+                owner: language.say("step-owner", json!(step.owner)),
+                change: step.change.get(language).to_owned(),
+                before: step.before.clone(),
+                line: step.line.clone(),
+                is_of_operator: step.owner == Owner::Operator,
+                limits,
+                purpose,
+            }
         };
         Steps(steps.iter().map(row).collect())
     }
@@ -88,12 +101,7 @@ impl Steps {
         let remark = |row: &StepRow| {
             let before =
                 row.before.iter().map(|it| language.say("step-before", json!({ "value": it })));
-            let limits = if row.limits.is_empty() {
-                language.plain("step-precaution")
-            } else {
-                language.say("step-limits", json!({ "limits": row.limits }))
-            };
-            before.chain([limits]).join(&language.plain("comma"))
+            before.chain([row.purpose.clone()]).join(&language.plain("comma"))
         };
 
         // The remarks have a column, in which a change in words would leave them no room.
@@ -131,10 +139,7 @@ impl Comparison {
         let word = |name: &str| language.label("comparison", name);
         let cells = |row: &StepRow| {
             let before = row.before.clone().unwrap_or_else(|| "–".to_owned());
-            let is_precaution = row.limits.is_empty();
-            let reason =
-                if is_precaution { language.plain("step-precaution") } else { row.limits.clone() };
-            vec![row.owner.clone(), row.change.clone(), before, reason]
+            vec![row.owner.clone(), row.change.clone(), before, row.limits.clone()]
         };
         let mut tables = vec![Table {
             header: ["owner", "change", "was", "limits"].map(word).into(),
@@ -228,5 +233,33 @@ impl Table {
             let _ = writeln!(text, "| {} |", row.iter().map(|cell| markdown(cell)).join(" | "));
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Text;
+
+    #[test]
+    fn a_step_without_a_limit_is_a_precaution_in_the_terminal_the_page_and_the_markdown() {
+        let step = |change: &str, limits: &[&str]| Step {
+            owner: Owner::Brokers,
+            change: Text::new(|_| change.to_owned()),
+            before: None,
+            line: None,
+            limits: limits.iter().map(ToString::to_string).collect(),
+        };
+        let steps = Steps::of(&[step("a=1", &["lost"]), step("b=2", &[])], Language::English);
+
+        let mut text = String::new();
+        steps.write(&mut text, Look::plain(80));
+        assert!(text.ends_with("a=1   for lost\n    b=2   as a precaution\n"), "{text}");
+
+        let Comparison { tables, markdown, .. } =
+            Comparison::of(&steps, None, &[], Language::English);
+        let reasons = Vec::from_iter(tables[0].rows.iter().map(|row| &row[3]));
+        assert_eq!(reasons, ["lost", "as a precaution"]);
+        assert!(markdown.contains("| b=2 | – | as a precaution |"), "{markdown}");
     }
 }

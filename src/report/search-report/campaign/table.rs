@@ -5,11 +5,9 @@ use std::time::Duration;
 use faultline_fuzz::load::{PACE, end_of_load};
 use faultline_fuzz::own::conditions::Conditions;
 use faultline_fuzz::own::incidents::{IncidentResult, Row, Table};
-use faultline_run_report::{Language, Look, Metric, list, wrap};
+use faultline_run_report::{Language, Look, list, wrap};
 use faultline_scenario::hardware::format_latency;
-use faultline_scenario::{
-    Expectation, FaultKind, MetricInfo, MetricKind, Variant, Workload, metric_info,
-};
+use faultline_scenario::{Expectation, FaultKind, MetricInfo, MetricKind, metric_info};
 use faultline_trial::Cell;
 use faultline_trial::NotApplicable;
 use itertools::Itertools as _;
@@ -245,46 +243,11 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
     ))
 }
 
-/// The note on the limited wait of a member that outlives the failure of its rack. No setting ends
-/// that wait, so an incident for it would fail every stage that is spread over racks. The incident
-/// of a member that freezes alone leaves it out too.
-fn stranded_send(variant: &Variant) -> Option<String> {
-    let tolerance = variant.tolerance.as_ref()?;
-    let can_outlive =
-        tolerance.has_kind(FaultKind::Pause) || tolerance.has_kind(FaultKind::Isolate);
-    if tolerance.racks == Some(0) || !can_outlive {
-        return None;
-    }
-
-    let is_limited = |topic: &String| {
-        variant.expect.iter().any(|limit| {
-            matches!(limit.metric.parse(), Ok(Metric::WriteOutage | Metric::TotalWriteOutage))
-                && limit.topic.as_ref().is_none_or(|limited| limited == topic)
-        })
-    };
-    let has_rack = |client: &&Workload| variant.cluster.client_racks.contains_key(&client.name);
-    let outputs = variant.workloads.iter().filter(has_rack).filter_map(Workload::output);
-    let topics = outputs.map(|output| output.topic.clone()).filter(is_limited);
-    let topics = topics.sorted().dedup().collect_vec();
-    if topics.is_empty() {
-        return None;
-    }
-
-    Some(format!(
-        "If a rack freezes or is isolated while a member there sends to {}, that send waits until \
-         the fault ends. The table can miss that, and a random schedule can fail by it. If it is \
-         enough that members elsewhere take over, limit the write outage only for your other \
-         topics.",
-        list(&topics)
-    ))
-}
-
 /// The paragraphs below a table: its marks, what it has assumed, and what it has left out.
 fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
     notes.extend(table.rows.iter().filter_map(close_pass));
-    notes.extend(stranded_send(&table.own.variants[0]));
 
     let timers = table.timers_left();
     if !timers.is_empty() {

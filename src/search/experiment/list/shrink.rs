@@ -108,14 +108,15 @@ impl List<'_> {
         subject: Option<View>,
         worst: &[bool],
     ) -> Option<(usize, Vec<BrokenLimit>)> {
-        // No further check follows for a subject of a later round, so each of its limits counts.
+        // No further check follows for a subject of a later round. So each limit counts, also one
+        // that is broken elsewhere, as the producer of a stage can break it in its input.
         let part = &self.parts[nth];
         let is_last_check = self.earlier_witnesses > 0 && subject.is_some();
-        let limits = if is_last_check { None } else { Some(&part.limits[..]) };
 
         let is_alike = |&index: &usize| {
             let witness = &self.witnesses[index];
-            let is_likely = worst[index] && witness.has_broken(limits, subject);
+            let is_likely =
+                worst[index] && (is_last_check || witness.has_broken(&part.limits, subject));
             index != part.case && (is_likely || witness.judges_all_parts)
         };
         let mut likely = vec![part.case];
@@ -133,16 +134,15 @@ impl List<'_> {
 }
 
 impl Witness {
-    /// Whether it has broken a limit on the same metric as one of these, or else on any, in a
-    /// topic or a group.
-    fn has_broken(&self, limits: Option<&[BrokenLimit]>, subject: Option<View>) -> bool {
+    /// Whether it has broken a limit on the same metric as one of these, in a topic or a group.
+    fn has_broken(&self, limits: &[BrokenLimit], subject: Option<View>) -> bool {
         let report = self.trial.report();
         let mut failed = report.conclusion.expectations.iter().filter(|it| it.has_failed());
         failed.any(|failed| {
             let value =
                 subject.zip(failed.metric).and_then(|(it, of)| report.metrics.get_in(it, of));
             let is_same = |limit: &BrokenLimit| limit.name.split(' ').next() == Some(failed.name);
-            limits.is_none_or(|limits| limits.iter().any(is_same))
+            limits.iter().any(is_same)
                 && value.is_none_or(|value| !failed.compare.holds(value, failed.value))
         })
     }

@@ -24,6 +24,8 @@ use crate::explain::timelines::asked;
 const DIFFERENT: &[(&str, &str, &str)] = &[
     ("flush-without-fsync", "unrelated", RETURN_RACES_FENCING),
     ("power-loss-everywhere", "unrelated", RETURN_RACES_FENCING),
+    ("exactly-once-with-crashes", "three-controllers", ANOTHER_OUTAGE_IS_LONGEST),
+    ("exactly-once-with-crashes", "standby", ANOTHER_OUTAGE_IS_LONGEST),
     (
         "old-records-survive",
         "unrelated",
@@ -48,6 +50,9 @@ const DIFFERENT: &[(&str, &str, &str)] = &[
 
 const RETURN_RACES_FENCING: &str = "the brokers return around the end of their sessions, so the \
  partition is offline in one run only";
+
+const ANOTHER_OUTAGE_IS_LONGEST: &str = "twelve crashes race with the sessions of their brokers, \
+ and only here does one leave a partition without a leader for longer than the first outage";
 
 /// One variant of a scenario, and its run.
 struct Played {

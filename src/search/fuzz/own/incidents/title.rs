@@ -27,6 +27,8 @@ pub enum Incident {
     Outage,
     /// The same servers freeze, so they accept connections and never respond.
     FrozenServers,
+    /// A rack is isolated or freezes, and a client in it outlives that with work in hand.
+    StrandedClient,
     LostDisks,
     Coordinator,
     Controller,

@@ -8,7 +8,7 @@ use faultline_config::{Acks, ProducerConfig};
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Role, Workload};
-use faultline_trace::{OperationError, SendEvent, TraceKind, TransactionCall};
+use faultline_trace::{OperationError, SendEvent, TraceEvent, TraceKind, TransactionCall};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -235,6 +235,7 @@ impl Sends {
             Some(if continues { next.events.end } else { next_ack })
         };
 
+        let absences = absences(run, producer);
         let mut all = Vec::new();
         for (partition, created) in created(run) {
             let waits = || {
@@ -258,7 +259,12 @@ impl Sends {
             }
             let ranges = ranges().map(|range| range.start.max(first)..range.end);
 
-            for stretch in run.stretches(ranges, acks(partition)) {
+            for mut stretch in run.stretches(ranges, acks(partition)) {
+                for absence in &absences {
+                    if run.trace[absence.start].at <= run.trace[stretch.start].at + limit {
+                        stretch.start = absence.end.clamp(stretch.start, stretch.end);
+                    }
+                }
                 if run.length(stretch.clone()) > limit {
                     let is_acknowledged = acks(partition).binary_search(&stretch.end).is_ok();
                     all.push((partition, (stretch, is_acknowledged)));
@@ -370,6 +376,39 @@ fn is_failed_send(event: &TraceKind) -> bool {
         }
         _ => false,
     }
+}
+
+/// The times in which a fault froze or isolated a member, but not all of its group.
+fn absences(run: &CompleteRun<'_>, member: Name) -> Vec<Range<usize>> {
+    let Some(own) = run.variant.workloads.iter().find(|it| it.name == *member) else {
+        return Vec::new();
+    };
+    let peers = run.variant.peers_of(own).collect_vec();
+    let hit_by = |event: &TraceEvent| match &event.what {
+        TraceKind::FaultStarted { index, targets } if targets.contains(&own.name) => {
+            Some((*index, peers.iter().all(|peer| targets.contains(&peer.name))))
+        }
+        _ => None,
+    };
+    let kind = |index: usize| run.variant.faults[index].action.name();
+
+    let mut all = Vec::new();
+    for (start, event) in run.trace.iter().enumerate().filter(|_| !peers.is_empty()) {
+        let Some((fault, false)) = hit_by(event) else { continue };
+        let wakes = |later: &TraceEvent| {
+            hit_by(later).is_some_and(|(index, _)| kind(index) == "resume")
+                || (later.machine == member && matches!(later.what, TraceKind::Process { .. }))
+        };
+        let ends = |later: &TraceEvent| {
+            matches!(later.what, TraceKind::FaultEnded { index, .. } if index == fault)
+                || (kind(fault) == "pause" && wakes(later))
+        };
+        if ["pause", "isolate"].contains(&kind(fault)) {
+            let length = run.trace[start..].iter().position(ends).expect("the run is complete");
+            all.push(start..start + length);
+        }
+    }
+    all
 }
 
 /// Shorter waits are no outages.

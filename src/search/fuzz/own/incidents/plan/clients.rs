@@ -117,7 +117,7 @@ impl<'a> Planner<'a> {
     /// The moment for a client that [has no danger](Self::danger_of) to wait for: a user's program,
     /// a plain producer, or a member that commits after its work. The first append of a transaction
     /// takes three trips, and a record needs two to its reader.
-    fn at_work(&self, workload: &Workload, focus: &Focus) -> (When, Duration) {
+    pub(super) fn at_work(&self, workload: &Workload, focus: &Focus) -> (When, Duration) {
         let trips = if workload.transactional_id().is_some() { 3 } else { 2 };
         let work = workload.membership().map_or(Duration::ZERO, |it| it.processing / 2);
         focus.start_after(self.variant.linger() + self.trip * trips + work)

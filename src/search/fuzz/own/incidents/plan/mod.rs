@@ -5,6 +5,7 @@ mod clients;
 mod placement;
 mod schedule;
 mod servers;
+mod stranded;
 
 use std::time::Duration;
 
@@ -88,11 +89,17 @@ impl<'a> Planner<'a> {
     pub fn plan(&self, incident: Incident) -> Option<(Title, Vec<Planned>)> {
         let (title, long) = self.plan_with_own_lengths(incident)?;
 
-        // A frozen member has to miss its next poll, for which the links make no difference.
         let mut lengths = self.longer(Lengths::without_standstill);
-        if incident == Incident::ClientFreeze && !self.has_slow_links {
-            let missing_poll = self.longer(Lengths::without_limits).consumers;
-            lengths.consumers = lengths.consumers.max(missing_poll);
+        match incident {
+            _ if self.has_slow_links => {}
+            // A frozen member has to miss its next poll, for which the links make no difference.
+            Incident::ClientFreeze => {
+                let missing_poll = self.longer(Lengths::without_limits).consumers;
+                lengths.consumers = lengths.consumers.max(missing_poll);
+            }
+            // Such a client waits on, although the rest of its service has recovered.
+            Incident::StrandedClient => lengths = self.lengths,
+            _ => {}
         }
         let (_, short) = Planner { lengths, ..*self }.plan_with_own_lengths(incident)?;
 
@@ -121,6 +128,10 @@ impl<'a> Planner<'a> {
             Outage => (whole, Some(silent), self.outages(silent, self.lengths.servers)),
             FrozenServers if silent == FaultKind::Pause => return None,
             FrozenServers => (whole, Some(FaultKind::Pause), self.freezes()),
+            StrandedClient => {
+                let kind = self.first_tolerated(&[FaultKind::Isolate, FaultKind::Pause]);
+                (whole, Some(kind), self.strandings(kind))
+            }
             LostDisks => {
                 let kind = FaultKind::LostDisk;
                 (whole, Some(kind), self.outages(kind, recovery))

@@ -142,14 +142,23 @@ impl<'a> Planner<'a> {
         self.sides(self.unit(0)).into_iter().map(freeze).collect()
     }
 
+    /// The machines of the racks among these targets.
+    pub(super) fn machines_in(&self, targets: &[Target]) -> Vec<String> {
+        let racks = targets.iter().filter(|target| matches!(target, Target::Rack(_)));
+        racks.flat_map(|rack| topology::names(rack, self.variant)).collect()
+    }
+
+    /// The clients in these racks that a run has shown at work.
+    pub(super) fn busy_in(&self, targets: &[Target]) -> Vec<&'a Workload> {
+        let machines = self.machines_in(targets);
+        let clients = self.variant.workloads.iter().filter(|it| machines.contains(&it.name));
+        clients.filter(|client| self.own_focus(client).is_some()).collect()
+    }
+
     /// One client in these racks for each sort of danger. Nearly every moment has work that is not
     /// committed, so that counts only if there is no other.
     fn endangered_in(&self, targets: &[Target]) -> Vec<(&'a Workload, Focus)> {
-        let racks = targets.iter().filter(|target| matches!(target, Target::Rack(_)));
-        let machines = racks.flat_map(|rack| topology::names(rack, self.variant)).collect_vec();
-
-        let clients = self.variant.workloads.iter().filter(|it| machines.contains(&it.name));
-        let busy = clients.filter(|client| self.own_focus(client).is_some());
+        let busy = self.busy_in(targets).into_iter();
         let mut endangered = self.one_of_each_sort(busy, |client| {
             let writes = client.writer().map(|(topic, config)| (topic, config.transaction_timeout));
             Some((self.danger_of(client)?, writes))
