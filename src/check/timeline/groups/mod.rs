@@ -349,10 +349,13 @@ impl Timeline {
         progress.is_some_and(|progress| progress.position.has_begun_after(record))
     }
 
-    /// The moment at which a group first moved its position past a record, if it did.
-    pub fn passed_at(&self, group: Name, record: &Record) -> Option<Moment> {
+    /// The moment at which a group first moved its position past a record, or else that at which
+    /// the record was deleted. No position moves in a deleted topic.
+    pub fn skipped_at(&self, group: Name, record: &Record) -> Option<Moment> {
         let group = self.groups.groups.iter().find(|it| it.name == group)?;
-        group.partitions.get(&record.partition)?.position.passed(record)
+        let progress = group.partitions.get(&record.partition);
+        let passed = progress.and_then(|progress| progress.position.passed(record));
+        passed.or_else(|| self.records.deleted(record.partition, record.offset?))
     }
 
     /// The records that share groups have given up after their last deliveries, in no order.

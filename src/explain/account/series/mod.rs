@@ -256,8 +256,8 @@ impl Account<'_> {
 
     /// When each record of a harm met it, in ascending order. A record is lost when its last copy
     /// disappears, or when it is sent with acks=0. It is skipped when its group's position moves
-    /// past it. A duplicate counts when its send ends. A record is left out if that time is not
-    /// known.
+    /// past it, or else when it is deleted. A duplicate counts when its send ends. A record is left
+    /// out if that time is not known.
     fn times_of(&self, harm: Harm) -> Vec<Duration> {
         let timeline = &self.outcome.timeline;
         let mut holdings = FxHashMap::default();
@@ -274,7 +274,7 @@ impl Account<'_> {
                     }
                     (Harm::Skipped, _) => {
                         let group = entry.scope.group();
-                        group.and_then(|it| timeline.passed_at(it, &record)).map(|it| it.at)
+                        group.and_then(|it| timeline.skipped_at(it, &record)).map(|it| it.at)
                     }
                     (Harm::Lost, Some((acked, offset))) => holdings
                         .entry(partition)
