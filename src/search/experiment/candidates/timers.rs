@@ -15,7 +15,7 @@ use crate::{libraries, owners};
 
 /// A timer that ends a wait, and that may be shortened.
 struct Timer {
-    /// The tables that have its key. All get the same value.
+    /// The tables that have its key.
     places: &'static [Place],
     /// The shortest value that a healthy cluster can bear, in milliseconds.
     least_ms: u64,
@@ -69,20 +69,18 @@ pub(super) fn shorter(
 
 /// The shortest value of a timer that the other settings of a scenario allow.
 fn least_ms_here(variant: &Variant, kind: Limit, limit: Option<Duration>) -> u64 {
-    let least = match kind {
-        // A broker may hold a fetch for `fetch.max.wait.ms`, which must not time out.
-        Limit::RequestTimeout => {
-            let consumers = variant.workloads.iter().filter_map(Workload::consumer_config);
-            consumers.map(|config| config.fetch_max_wait + Duration::from_secs(1)).max()
-        }
-        // The brokers' bound on sessions is lowered only if the limit leaves no other way.
-        Limit::MemberSession | Limit::SilentCoordinator => {
-            let bound = variant.cluster.config.groups.min_session_timeout;
-            Some(bound).filter(|bound| limit.is_none_or(|limit| *bound <= limit * 4 / 5))
-        }
-        _ => None,
-    };
-    least.map_or(0, |least| least.as_millis() as u64)
+    // The brokers' bound on sessions is lowered only if the limit leaves no other way.
+    let bound = variant.cluster.config.groups.min_session_timeout;
+    let is_session = matches!(kind, Limit::MemberSession | Limit::SilentCoordinator);
+    let is_bound = is_session && limit.is_none_or(|limit| bound <= limit * 4 / 5);
+    if is_bound { bound.as_millis() as u64 } else { 0 }
+}
+
+/// A broker may hold a fetch for `fetch.max.wait.ms`, which must not time out.
+fn least_request_timeout_of_consumers_ms(variant: &Variant) -> u64 {
+    let consumers = variant.workloads.iter().filter_map(Workload::consumer_config);
+    let longest = consumers.map(|config| config.fetch_max_wait).max().unwrap_or_default();
+    longest.as_millis() as u64 + 1_000
 }
 
 /// A round value that leaves half of the `limit` to other waits. If it passes, it is made milder
@@ -108,6 +106,12 @@ fn values(now_ms: u64, least_ms: u64, limit: Option<Duration>) -> Vec<u64> {
 fn edits(variant: &Variant, kind: Limit, timer: &Timer, value_ms: u64) -> Vec<Edit> {
     let mut edits = Vec::new();
     for &place in timer.places {
+        let value_ms = match (kind, place) {
+            (Limit::RequestTimeout, Place::Consumer) => {
+                value_ms.max(least_request_timeout_of_consumers_ms(variant))
+            }
+            _ => value_ms,
+        };
         if let Some(edit) = lowered(variant, place, kind.setting(), value_ms) {
             edits.push(Edit { caveat: timer.caveat, ..edit });
         }
@@ -233,6 +237,25 @@ pub(super) fn candidate_kinds(timeline: &WhatHappened, is_wait: bool) -> Vec<Can
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_long_fetches_of_a_consumer_bound_only_its_own_request_timeout() {
+        for library in ["franz-go", "kafkajs", "java"] {
+            let text = format!(
+                "# Two clients.
+                topic = [{{ name = 't', replication-factor = 3 }}]
+                workload = [{{ kind = 'produce', topic = 't', records = 1, acks = 'all' }},
+                    {{ kind = 'consume', topic = 't', group = 'g', client = '{library}', \
+                        config = {{ 'fetch.max.wait.ms' = 5000 }} }}]"
+            );
+            let scenario = faultline_scenario::parse("two", "", &text).unwrap();
+            let timers = [(Limit::RequestTimeout, 10_000)].into_iter();
+            let changes = shorter(&scenario.variants[0], timers, None);
+
+            let values = Vec::from_iter(changes[0].edits.iter().map(|it| (it.place, &*it.value)));
+            assert_eq!(values, [(Place::Producer, "5000"), (Place::Consumer, "6000")], "{library}");
+        }
+    }
 
     #[test]
     fn a_timer_gets_a_round_value_with_room_and_then_one_just_below_the_limit() {
