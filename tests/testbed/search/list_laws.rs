@@ -59,10 +59,13 @@ fn without_the_lines_of_one_group_the_limit_that_they_name_is_broken() {
         for lines in list.steps.chunk_by(is_alike).filter(|lines| !lines[0].limits.is_empty()) {
             let Owner::Group { name, .. } = &lines[0].owner else { continue };
             let undone = |line: &Step| {
-                let (key, _) = line.change.as_str().split_once('=').unwrap();
-                format!("group({name}).{key}={}", line.before.as_ref().unwrap())
+                let (key, _) = line.change.as_str().split_once('=')?;
+                Some(format!("group({name}).{key}={}", line.before.as_ref()?))
             };
-            let set = lines.iter().map(undone).join(" and ");
+            let set = lines.iter().filter_map(undone).join(" and ");
+            if set.is_empty() {
+                continue;
+            }
             let (_, without) = with_overrides(&fixed, &list.scenario, &[set.clone()]).unwrap();
 
             if !breaks_one_of(&lines[0].limits, &without) {

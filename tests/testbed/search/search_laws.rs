@@ -239,6 +239,34 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
     });
 }
 
+/// A delay between combined nodes also slows their quorum, which only `partial-cut` would allow.
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn an_incident_with_lagging_followers_has_the_same_result_on_combined_nodes() {
+    check_on(sample(2, 1..=SERVICES), &[Settings::Any], |service| {
+        let mut service = asking(service, &LIMITS[..1]);
+        service.faults.clear();
+        service.tolerate += "\nkinds = ['-partial-cut']";
+
+        let [apart, combined] = [false, true].map(|is_combined| {
+            let mut scenario = service.scenario();
+            let cluster = &mut scenario.variants[0].cluster;
+            cluster.is_combined = is_combined;
+            cluster.controller_racks = if is_combined { vec![] } else { cluster.racks[..3].into() };
+
+            let mut table = Table::new(&scenario, 0, scenario.seed).unwrap();
+            table.incidents =
+                vec![Incident::RollingRestart, Incident::SlowBroker, Incident::LeaderCrash];
+            play_until(&mut table, |_| false);
+            Vec::from_iter(table.rows.iter().map(|row| row.result))
+        });
+        if apart == combined {
+            return LawResult::Holds;
+        }
+        LawResult::Broken(service, format!("the rows are {combined:?}, and not {apart:?}"))
+    });
+}
+
 /// Nothing that other producers or the groups do can lose or repeat a record of `orders`.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]

@@ -35,7 +35,8 @@ pub(super) struct Played<'a> {
 /// Whether a row is an outage that closes no connection, so that its brokers are silent.
 pub(super) fn is_repeated(title: Title) -> bool {
     use FaultKind::{Isolate, Pause, PowerLoss};
-    title.name == Incident::Outage && matches!(title.struck_by, Some(PowerLoss | Isolate | Pause))
+    matches!(title.name, Incident::Outage | Incident::FrozenServers)
+        && matches!(title.struck_by, Some(PowerLoss | Isolate | Pause))
 }
 
 /// The further runs of a row. A schedule gets them until each of its close limits is broken.

@@ -119,6 +119,17 @@ pub(super) fn delay(links: Links, by: Duration, start: Start, length: Duration) 
     Fault::generated(start, delay, None, Some(length))
 }
 
+pub(super) fn late_fetches(links: Links, by: Duration, start: Start, length: Duration) -> Fault {
+    let messages = Messages {
+        request: request_of(ApiKey::Fetch),
+        direction: Direction::Request,
+        from: Some(links.from),
+        to: Some(links.to),
+        count: None,
+    };
+    Fault::generated(start, NetworkAction::DelayMessage { messages, by }, None, Some(length))
+}
+
 /// Drops the next Produce request of a `writer`, or the response to it.
 pub(super) fn lost_produce(direction: Direction, writer: &Workload, start: Start) -> Fault {
     let (from, to) = match direction {

@@ -12,9 +12,9 @@ use faultline_trial::limits::limits_harm;
 use itertools::Itertools as _;
 
 use super::placement::Side;
-use super::schedule::{Aim, Schedule, after, cut, delay, failure, failures};
+use super::schedule::{Aim, Schedule, after, cut, delay, failure, failures, late_fetches};
 use super::{MOMENT, Planner};
-use crate::own::incidents::focus::Focus;
+use crate::own::incidents::focus::{Focus, Start};
 use crate::own::incidents::title::Unit;
 
 impl<'a> Planner<'a> {
@@ -32,7 +32,7 @@ impl<'a> Planner<'a> {
         }
 
         let links = Links { from: Target::Brokers, to: Target::Brokers, both_ways: false };
-        let lag = delay(links, short * 2 / 5, focus.start(), length);
+        let lag = self.lag(links, short * 2 / 5, focus.start(), length);
         Schedule { aim: Some(Aim::WriteInFlight), ..schedule.with(lag) }
     }
 
@@ -44,8 +44,8 @@ impl<'a> Planner<'a> {
 
         let focus = self.last_focus();
         let Timeouts { short, recovery, .. } = self.timeouts;
-        let links = Links { from: focus.leader(), to: Target::Brokers, both_ways: true };
-        let slow = delay(links, short * 3 / 20, focus.start(), 2 * recovery);
+        let links = Links { from: Target::Brokers, to: focus.leader(), both_ways: true };
+        let slow = self.lag(links, short * 3 / 20, focus.start(), 2 * recovery);
         Some(Schedule::new(vec![slow], focus.at + 2 * recovery))
     }
 
@@ -97,7 +97,18 @@ impl<'a> Planner<'a> {
     fn lag_of_followers(&self, focus: &Focus) -> Fault {
         let links = Links { from: focus.followers(), to: focus.leader(), both_ways: false };
         let length = focus.until - focus.at + self.timeouts.short;
-        delay(links, self.timeouts.short * 9 / 10, focus.start(), length)
+        self.lag(links, self.timeouts.short * 9 / 10, focus.start(), length)
+    }
+
+    /// Slows the links from followers to leaders. Those of combined nodes also carry the quorum, for
+    /// which such a delay is a cut. So there the fetches alone get the delay of a round trip.
+    fn lag(&self, links: Links, by: Duration, start: Start, length: Duration) -> Fault {
+        if !self.variant.cluster.is_combined {
+            return delay(links, by, start, length);
+        }
+
+        let ways = if links.both_ways || links.from == links.to { 2 } else { 1 };
+        late_fetches(links, by * ways, start, length)
     }
 
     /// Each danger of the machines that fail gets a run.
