@@ -101,6 +101,25 @@ fn the_send_of_a_member_in_a_living_rack_fails_table_and_run_only_if_nobody_can_
     }
 }
 
+#[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn a_patient_producer_in_one_rack_does_not_hide_the_failed_sends_of_another() {
+    for [patient, other] in [["a", "b"], ["b", "a"]] {
+        let producer = "kind = 'produce', topic = 't', rate = 1, acks = 'all'";
+        let (_, report) = fuzz_json(&format!(
+            "# No send fails.
+            duration = '20s'
+            cluster = {{ controllers = 3, combined = true, racks = ['a', 'b', 'c'] }}
+            topic = [{{ name = 't', replication-factor = 3 }}]
+            workload = [{{ {producer}, rack = '{other}' }}, {{ {producer}, rack = '{patient}', \
+                config = {{ 'delivery.timeout.ms' = 2147483647 }} }}]
+            tolerate = {{ racks = 1, kinds = ['isolate'], clients = [] }}
+            expect.'*' = {{ failed = 0 }}"
+        ));
+        assert_eq!(row(&report, "stranded-client")["result"], "failed", "{patient}");
+    }
+}
+
 /// A short timeout for connections is enough for a dead broker, and not for a frozen one.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]

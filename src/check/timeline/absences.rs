@@ -1,16 +1,17 @@
-//! When a fault has frozen or isolated a member of a stage whose group can go on without it.
+//! When a fault has frozen or isolated a member of a stage, while another one of its group ran.
 //!
-//! The group replaces such a member as it does a crashed one. Its input waits meanwhile, which the
-//! metrics of the group measure. Its own send says nothing about the partition that it was for.
+//! To its group, such a member is like a crashed one. Its input waits until it returns or is
+//! replaced, which the metrics of the group measure. Its own send would wait for the whole fault,
+//! and says nothing about the partition that it was for.
 
-use std::time::Duration;
+use std::ops::Range;
 
 use faultline_scenario::{Action, NetworkAction, ProcessAction, Variant, Workload};
-use faultline_trace::{SUPERVISOR, TraceEvent, TraceKind};
+use faultline_trace::{MemberEvent, SUPERVISOR, TraceEvent, TraceKind};
 use faultline_world::name::Name;
-use rustc_hash::FxHashMap;
 
 use crate::Moment;
+use crate::writes::OUTAGE_BEYOND;
 
 const PAUSE: Action = Action::Process(ProcessAction::Pause);
 const RESUME: Action = Action::Process(ProcessAction::Resume);
@@ -20,82 +21,90 @@ const ISOLATE: Action = Action::Network(NetworkAction::Isolate);
 pub(crate) struct Absences {
     /// The action of each fault, by its index.
     actions: Vec<Action>,
-    members: FxHashMap<Name, Member>,
+    members: Vec<Member>,
 }
 
+#[derive(Default)]
 struct Member {
-    peers: Vec<String>,
-    /// In the order of their starts.
-    absences: Vec<Absence>,
-}
-
-struct Absence {
-    fault: usize,
-    is_frozen: bool,
-    from: Moment,
-    until: Option<Moment>,
+    name: String,
+    group: String,
+    has_process: bool,
+    /// The faults that freeze or isolate it now.
+    holds: Vec<usize>,
+    absent_since: Option<Moment>,
+    absences: Vec<Range<Moment>>,
 }
 
 impl Absences {
     pub fn new(variant: &Variant) -> Absences {
-        let member = |own: &Workload| {
-            let peers = variant.peers_of(own).map(|peer| peer.name.clone()).collect();
-            (Name::of(&own.name), Member { peers, absences: Vec::new() })
+        let member = |client: &Workload| {
+            let group = client.membership()?.group.clone();
+            Some(Member { name: client.name.clone(), group, ..Member::default() })
         };
         let stages = variant.workloads.iter().filter(|client| client.output().is_some());
         Absences {
             actions: variant.faults.iter().map(|fault| fault.action.clone()).collect(),
-            members: stages.map(member).collect(),
+            members: stages.filter_map(member).collect(),
         }
     }
 
     pub fn apply(&mut self, now: Moment, event: &TraceEvent) {
-        match &event.what {
-            TraceKind::FaultStarted { index, targets } if *event.machine == *SUPERVISOR => {
-                self.start_fault(now, *index, targets)
-            }
-            TraceKind::FaultEnded { index, .. } => {
-                for member in self.members.values_mut() {
-                    member.end(now, |absence| absence.fault == *index);
-                }
-            }
-            TraceKind::Process { .. } if let Some(new) = self.members.get_mut(&event.machine) => {
-                new.end(now, |absence| absence.is_frozen)
-            }
-            _ => {}
+        use TraceKind::{FaultEnded, FaultStarted, Process};
+        let is_change = match event.what {
+            FaultStarted { .. } | FaultEnded { .. } => *event.machine == *SUPERVISOR,
+            Process { .. } | TraceKind::Member(MemberEvent::Ended { .. }) => true,
+            _ => false,
+        };
+        if !is_change {
+            return;
         }
-    }
 
-    fn start_fault(&mut self, now: Moment, fault: usize, targets: &[String]) {
-        for target in targets {
-            let Some(member) = self.members.get_mut(&Name::of(target)) else { continue };
-            let is_replaced = member.peers.iter().any(|peer| !targets.contains(peer));
+        for member in &mut self.members {
+            member.apply(event, &self.actions);
+        }
 
-            let action = &self.actions[fault];
-            if *action == RESUME {
-                member.end(now, |absence| absence.is_frozen);
-            } else if is_replaced && [PAUSE, ISOLATE].contains(action) {
-                let is_frozen = *action == PAUSE;
-                member.absences.push(Absence { fault, is_frozen, from: now, until: None });
+        let at_work = self.members.iter().filter(|it| it.has_process && it.holds.is_empty());
+        let working_groups = Vec::from_iter(at_work.map(|member| member.group.clone()));
+        for member in &mut self.members {
+            if !member.holds.is_empty() && working_groups.contains(&member.group) {
+                member.absent_since.get_or_insert(now);
+            } else if let Some(since) = member.absent_since.take() {
+                member.absences.push(since..now);
             }
         }
     }
 
-    /// The moment from which a producer's wait counts, or `None` if it is still absent. A wait
-    /// that has lasted beyond a `limit` when its member is hit is an outage already, and continues.
-    pub fn counted_from(&self, producer: Name, from: Moment, limit: Duration) -> Option<Moment> {
-        let mut absences = self.members.get(&producer).into_iter().flat_map(|it| &it.absences);
-        absences.try_fold(from, |from, absence| {
-            let is_outage = absence.from.since(from) > limit;
-            if is_outage { Some(from) } else { Some(from.max(absence.until?)) }
-        })
+    /// The absences of a producer up to `now`, in their order. One that is too short for an outage
+    /// interrupts none either.
+    pub fn of(&self, producer: Name, now: Moment) -> Vec<Range<Moment>> {
+        let Some(member) = self.members.iter().find(|it| *it.name == *producer) else {
+            return Vec::new();
+        };
+        let all = member.absences.iter().cloned().chain(member.absent_since.map(|from| from..now));
+        all.filter(|absence| absence.end.since(absence.start) > OUTAGE_BEYOND).collect()
     }
 }
 
 impl Member {
-    fn end(&mut self, now: Moment, is_over: impl Fn(&Absence) -> bool) {
-        for absence in self.absences.iter_mut().filter(|absence| is_over(absence)) {
-            absence.until.get_or_insert(now);
+    fn apply(&mut self, event: &TraceEvent, actions: &[Action]) {
+        let is_own = *event.machine == *self.name;
+        let outlasts_waking = |fault: &usize| actions[*fault] != PAUSE;
+
+        match &event.what {
+            TraceKind::FaultStarted { index, targets } if targets.contains(&self.name) => {
+                if actions[*index] == RESUME {
+                    self.holds.retain(outlasts_waking);
+                } else if [PAUSE, ISOLATE].contains(&actions[*index]) {
+                    self.holds.push(*index);
+                }
+            }
+            TraceKind::FaultEnded { index, .. } => self.holds.retain(|fault| fault != index),
+            TraceKind::Process { .. } if is_own => {
+                self.has_process = true;
+                self.holds.retain(outlasts_waking);
+            }
+            TraceKind::Member(MemberEvent::Ended { .. }) if is_own => self.has_process = false,
+            _ => {}
         }
     }
 }

@@ -76,6 +76,10 @@ fn parse_step(words: &[&str]) -> (Vec<(&'static str, TraceKind)>, Option<serde_j
         "acked" => acked,
         "other-sent" => ("producer-2", sent.1),
         "other-acked" => ("producer-2", acked.1),
+        "peer-starts" => ("consumer-2", Process { process: 2 }),
+        "peer-crashes" => {
+            ("consumer-2", Member(MemberEvent::Ended { closed: false, restarts: true }))
+        }
         "member-sent" => (MEMBER, sent.1),
         "member-acked" => (MEMBER, acked.1),
         "fault" | "fault-ends" => {
@@ -125,7 +129,7 @@ fn outages(script: &str) -> Vec<Vec<u64>> {
 }
 
 #[test]
-fn the_wait_of_a_member_that_another_can_replace_counts_from_its_return() {
+fn the_absence_of_a_member_interrupts_its_wait_while_another_one_runs() {
     const STAGE: &str = "# A stage.
         topic = [{ name = 'in', replication-factor = 3 }, { name = 't', replication-factor = 3 }]
         workload = [{ kind = 'produce', topic = 'in', records = 1, acks = 'all' },
@@ -143,12 +147,17 @@ fn the_wait_of_a_member_that_another_can_replace_counts_from_its_return() {
         ("10 fault consumer-1 1, 20 fault consumer-1 2", 0),
         ("10 fault consumer-1 0, 30 starts", 30),
         ("10 fault consumer-1 0, 20 fault consumer-1 1, 30 fault-ends 0, 40 fault-ends 1", 20),
-        // It was an outage before.
-        ("12 fault consumer-1 0, 50 fault-ends 0", 50),
-        ("10 fault consumer-1 consumer-2 0, 50 fault-ends 0", 50),
+        ("25 fault consumer-1 0, 50 fault-ends 0", 15),
+        ("25 fault consumer-1 0, 26 fault-ends 0", 50),
         ("10 fault consumer-2 0, 50 fault-ends 0", 50),
+        // Nobody can take over.
+        ("10 fault consumer-1 consumer-2 0, 50 fault-ends 0", 50),
+        ("10 fault consumer-1 0, 10 fault consumer-2 1", 50),
+        ("10 peer-crashes, 10 fault consumer-1 0", 50),
+        ("10 fault consumer-1 0, 40 peer-crashes", 20),
+        ("10 peer-crashes, 10 fault consumer-1 0, 35 peer-starts", 25),
     ] {
-        let script = format!("10 member-sent a 0, {faults}, 60 member-acked a 0");
+        let script = format!("0 peer-starts, 10 member-sent a 0, {faults}, 60 member-acked a 0");
         assert_eq!(after_in(STAGE, &script).longest_write_outage().as_secs(), seconds, "{faults}");
     }
 }

@@ -18,8 +18,7 @@
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
 //!   ends it, or that adds its offsets.
 //! - A member's failed output stops counting when the member loses the partitions of its input.
-//! - The crash of a member ends its wait. If it is frozen or isolated and another can take over,
-//!   its wait counts from its return.
+//! - The crash of a member ends its wait, and its absence (see `absences`) interrupts it.
 //! - A producer with acks=0 waits for nothing.
 
 use std::ops::Range;
@@ -60,6 +59,19 @@ pub struct Outage {
 impl Outage {
     pub fn length(&self) -> Duration {
         self.until.since(self.from)
+    }
+
+    /// What is left of it around some times, which are in their order.
+    fn outside(mut self, times: &[Range<Moment>]) -> Vec<Outage> {
+        let mut parts = Vec::new();
+        for time in times {
+            if time.start < self.until && self.from < time.end {
+                parts.push(Outage { until: time.start, is_acknowledged: false, ..self });
+                self.from = time.end;
+            }
+        }
+        parts.push(self);
+        parts
     }
 }
 
@@ -117,12 +129,10 @@ impl Timeline {
         let mut all = vec![Vec::new(); self.writes.created.len()];
         for partition in &self.writes.partitions {
             let current = self.writes.current_outage(partition, self.now);
-            let counted = partition.outages.iter().copied().chain(current).filter_map(|whole| {
-                let from =
-                    self.absences.counted_from(whole.producer, whole.from, partition.limit)?;
-                Some(Outage { from, ..whole }).filter(|outage| outage.length() > partition.limit)
-            });
-            all[partition.created].extend(counted);
+            let absences = self.absences.of(self.writes.topics[partition.topic].producer, self.now);
+            let whole = partition.outages.iter().copied().chain(current);
+            let parts = whole.flat_map(|outage| outage.outside(&absences));
+            all[partition.created].extend(parts.filter(|part| part.length() > partition.limit));
         }
 
         all.retain(|outages| !outages.is_empty());

@@ -8,7 +8,9 @@ use faultline_config::{Acks, ProducerConfig};
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::topic_of;
 use faultline_scenario::{Role, Workload};
-use faultline_trace::{OperationError, SendEvent, TraceEvent, TraceKind, TransactionCall};
+use faultline_trace::{
+    MemberEvent, OperationError, SendEvent, TraceEvent, TraceKind, TransactionCall,
+};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
@@ -259,12 +261,8 @@ impl Sends {
             }
             let ranges = ranges().map(|range| range.start.max(first)..range.end);
 
-            for mut stretch in run.stretches(ranges, acks(partition)) {
-                for absence in &absences {
-                    if run.trace[absence.start].at <= run.trace[stretch.start].at + limit {
-                        stretch.start = absence.end.clamp(stretch.start, stretch.end);
-                    }
-                }
+            let stretches = run.stretches(ranges, acks(partition)).into_iter();
+            for stretch in stretches.flat_map(|whole| without(whole, &absences)) {
                 if run.length(stretch.clone()) > limit {
                     let is_acknowledged = acks(partition).binary_search(&stretch.end).is_ok();
                     all.push((partition, (stretch, is_acknowledged)));
@@ -378,37 +376,68 @@ fn is_failed_send(event: &TraceKind) -> bool {
     }
 }
 
-/// The times in which a fault froze or isolated a member, but not all of its group.
+/// The times of more than a second in which a member was frozen or isolated, and another one of its
+/// group was neither that nor down.
 fn absences(run: &CompleteRun<'_>, member: Name) -> Vec<Range<usize>> {
     let Some(own) = run.variant.workloads.iter().find(|it| it.name == *member) else {
         return Vec::new();
     };
-    let peers = run.variant.peers_of(own).collect_vec();
-    let hit_by = |event: &TraceEvent| match &event.what {
-        TraceKind::FaultStarted { index, targets } if targets.contains(&own.name) => {
-            Some((*index, peers.iter().all(|peer| targets.contains(&peer.name))))
-        }
-        _ => None,
-    };
-    let kind = |index: usize| run.variant.faults[index].action.name();
-
-    let mut all = Vec::new();
-    for (start, event) in run.trace.iter().enumerate().filter(|_| !peers.is_empty()) {
-        let Some((fault, false)) = hit_by(event) else { continue };
-        let wakes = |later: &TraceEvent| {
-            hit_by(later).is_some_and(|(index, _)| kind(index) == "resume")
-                || (later.machine == member && matches!(later.what, TraceKind::Process { .. }))
-        };
-        let ends = |later: &TraceEvent| {
-            matches!(later.what, TraceKind::FaultEnded { index, .. } if index == fault)
-                || (kind(fault) == "pause" && wakes(later))
-        };
-        if ["pause", "isolate"].contains(&kind(fault)) {
-            let length = run.trace[start..].iter().position(ends).expect("the run is complete");
-            all.push(start..start + length);
-        }
+    let held = held(run, own);
+    if !held.contains(&true) {
+        return Vec::new();
     }
-    all
+
+    let peers = run.variant.peers_of(own).map(|peer| at_work(run, peer)).collect_vec();
+    let is_absent = |at: &usize| held[*at] && peers.iter().any(|works| works[*at]);
+    let changes = (0..run.trace.len()).dedup_by(|one, next| is_absent(one) == is_absent(next));
+    let all = changes.tuple_windows().filter(|(from, _)| is_absent(from));
+    let all = all.map(|(from, until)| from..until);
+    all.filter(|absence| run.length(absence.clone()) > Duration::from_secs(1)).collect()
+}
+
+/// Whether a client is frozen or isolated after each event.
+fn held(run: &CompleteRun<'_>, client: &Workload) -> Vec<bool> {
+    let mut faults = BTreeMap::new();
+    let after = |event: &TraceEvent| {
+        let mut wakes = false;
+        match &event.what {
+            TraceKind::FaultStarted { index, targets } if targets.contains(&client.name) => {
+                match run.variant.faults[*index].action.name() {
+                    kind @ ("pause" | "isolate") => _ = faults.insert(*index, kind),
+                    kind => wakes = kind == "resume",
+                }
+            }
+            TraceKind::FaultEnded { index, .. } => _ = faults.remove(index),
+            TraceKind::Process { .. } => wakes = *event.machine == *client.name,
+            _ => {}
+        }
+        faults.retain(|_, kind| !wakes || *kind == "isolate");
+        !faults.is_empty()
+    };
+    run.trace.iter().map(after).collect()
+}
+
+/// Whether a member runs after each event, and nothing holds it.
+fn at_work(run: &CompleteRun<'_>, member: &Workload) -> Vec<bool> {
+    let mut runs = false;
+    let after = |(event, is_held): (&TraceEvent, bool)| {
+        match event.what {
+            _ if *event.machine != *member.name => {}
+            TraceKind::Process { .. } => runs = true,
+            TraceKind::Member(MemberEvent::Ended { .. }) => runs = false,
+            _ => {}
+        }
+        runs && !is_held
+    };
+    run.trace.iter().zip(held(run, member)).map(after).collect()
+}
+
+/// The parts of a stretch before, between and after some `gaps`.
+fn without(stretch: Range<usize>, gaps: &[Range<usize>]) -> Vec<Range<usize>> {
+    let ends = gaps.iter().flat_map(|gap| [gap.start, gap.end]);
+    let ends = [0].into_iter().chain(ends).chain([usize::MAX]);
+    let ends = ends.map(|at| at.clamp(stretch.start, stretch.end));
+    ends.tuples().map(|(from, until)| from..until).collect()
 }
 
 /// Shorter waits are no outages.

@@ -18,8 +18,11 @@ impl Planner<'_> {
         for side in self.sides(self.unit(0)) {
             for client in self.busy_in(&side.targets) {
                 let limits = self.limits_on_own_waits(client, &side.targets);
-                let sort = (limits, client.topics(), client.membership().map(|it| &it.group));
-                if sort.0.is_empty() || sorts.contains(&sort) {
+                if limits.is_empty() {
+                    continue;
+                }
+                let sort = (limits, client.topics(), client.entries(None));
+                if sorts.contains(&sort) {
                     continue;
                 }
                 sorts.push(sort);
@@ -36,7 +39,7 @@ impl Planner<'_> {
     /// The limits on what a client itself sends or commits, if it fails together with `targets`.
     fn limits_on_own_waits(&self, client: &Workload, targets: &[Target]) -> Vec<&Expectation> {
         let hit = self.machines_in(targets);
-        let is_replaced = self.variant.peers_of(client).any(|peer| !hit.contains(&peer.name));
+        let has_peer_outside = self.variant.peers_of(client).any(|peer| !hit.contains(&peer.name));
 
         let is_own = |limit: &&Expectation| {
             let is_writer = client.writer().is_some_and(|(topic, _)| {
@@ -46,7 +49,9 @@ impl Planner<'_> {
                 limit.group.as_ref().is_none_or(|limited| *limited == own.group)
             });
             match limit.metric.parse() {
-                Ok(Metric::WriteOutage | Metric::TotalWriteOutage) => is_writer && !is_replaced,
+                Ok(Metric::WriteOutage | Metric::TotalWriteOutage) => {
+                    is_writer && !has_peer_outside
+                }
                 Ok(Metric::Latency | Metric::Failed | Metric::Unknown) => is_writer,
                 Ok(Metric::CommitOutage | Metric::FailedCommits | Metric::Rebalancing) => is_member,
                 _ => false,
