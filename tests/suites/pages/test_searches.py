@@ -80,14 +80,17 @@ def test_each_harm_in_the_durability_report_of_a_file_opens_its_run(page, tmp_pa
 
     cells = page.locator(".matrix td a:is(.grave, .slight)").all()
     assert len(cells) > 5
-    for cell in cells:
+    harms = [re.findall(r"([\d,]+) (lost|twice)", cell.inner_text()) for cell in cells]
+    assert sum(map(len, harms)) > 1
+
+    for cell, own in zip(cells, harms, strict=True):
         cell.click()
         dialog = page.locator(".cause:visible")
         expect(dialog).to_contain_text("in the folder of this report")
 
         commands = dialog.locator("pre").all_inner_texts()
         runs = [metrics_of(command, folder, tmp_path / "run") for command in commands]
-        for nth, (count, harm) in enumerate(re.findall(r"([\d,]+) (\w+)", cell.inner_text())):
+        for nth, (count, harm) in enumerate(own):
             metric = {"lost": "lost", "twice": "duplicated"}[harm]
             candidates = runs[:1] if nth == 0 else runs
             assert int(count.replace(",", "")) in [run[metric] for run in candidates], commands

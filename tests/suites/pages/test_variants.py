@@ -210,4 +210,5 @@ def test_the_markdown_for_a_change_request_has_the_price(page, fixed_report):
     visit(page, fixed_report)
 
     price = page.locator(".card.action:visible .note", has_text="Price").inner_text()
-    assert price in page.locator("#comparison [lang=en] pre").text_content()
+    markdown = page.locator("#comparison [lang=en] pre", has_text="| Who | Change |")
+    assert price in markdown.text_content()
