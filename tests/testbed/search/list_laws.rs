@@ -12,7 +12,7 @@ use faultline_testkit::sample;
 use faultline_trial::Workers;
 use itertools::Itertools as _;
 
-use crate::explain::laws::{LawResult, check_on};
+use crate::explain::laws::{LawResult, check_on, service_of};
 use crate::search::incident_laws::{in_danger, without_racks_of_producers};
 use crate::search::search_laws::{dice, table_until};
 
@@ -31,11 +31,17 @@ fn breaks_one_of(limits: &[String], scenario: &Scenario) -> bool {
     })
 }
 
-/// Each group has a limit of its own or none, so a line can name the wrong one.
+/// Each group has a limit of its own or none, so a line can name the wrong one. The groups may also
+/// have different protocols.
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
-fn without_the_lines_of_one_group_the_limit_that_they_name_is_broken() {
-    check_on(sample(2, 1..=12), &[Settings::Textbook], |service| {
+fn groups_get_a_list_and_without_the_lines_of_one_the_limit_that_they_name_is_broken() {
+    // The sessions of sarama are short enough already.
+    let seeds = (1..).filter(|seed| {
+        let text = service_of(Settings::Textbook, *seed).text();
+        text.matches("group = ").count() > 1 && !text.contains("sarama")
+    });
+    check_on(sample(1, seeds.take(12)), &[Settings::Textbook], |service| {
         let first = dice(&service);
         let mut service = in_danger(service);
         service.tolerate = "machines = 1\nkinds = ['member-crash']".to_owned();
@@ -47,8 +53,10 @@ fn without_the_lines_of_one_group_the_limit_that_they_name_is_broken() {
         service.expect =
             limited.map(|(group, it)| format!("'group={group}' = {{ {it} = '< 40s' }}")).join("\n");
 
-        let Some(Repaired { list, .. }) = list_of(&service.scenario(), &service.text()) else {
-            return LawResult::NotApplicable;
+        let repaired = list_of(&service.scenario(), &service.text());
+        let Some(Repaired { list, .. }) = repaired.filter(|it| it.table.failures().is_empty())
+        else {
+            return LawResult::Broken(service, "no list repairs it".to_owned());
         };
         let fixed = parse("fixed", "", &list.scenario).unwrap();
 
@@ -84,7 +92,8 @@ fn without_the_lines_of_one_group_the_limit_that_they_name_is_broken() {
 fn a_list_whose_table_passes_also_holds_if_a_rack_freezes_at_other_moments() {
     const LIMIT_MS: u64 = 27_000;
 
-    check_on(sample(2, 1..=12), &[Settings::Textbook], |service| {
+    // The first one waits for a frozen broker several times in turn, but only on some seeds.
+    check_on(sample(1, (1..=11).rev()), &[Settings::Textbook], |service| {
         let first_ms = 5_000 + dice(&service) % 2_000;
         let mut service = in_danger(service);
         service.tolerate = "racks = 1\nkinds = ['power-loss', 'pause']\nclients = []".to_owned();

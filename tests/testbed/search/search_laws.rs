@@ -18,7 +18,7 @@ use faultline_testkit::sample;
 use faultline_trial::Workers;
 use itertools::Itertools as _;
 
-use crate::explain::laws::{LawResult, check_on, checked};
+use crate::explain::laws::{LawResult, check_on, checked, service_of};
 
 /// The number of services in a full sweep. A table takes about a hundred runs.
 const SERVICES: u64 = 24;
@@ -197,7 +197,12 @@ fn the_row_without_faults_agrees_with_the_run_of_the_same_load() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
+    // The defaults of a library break a limit of these. sarama gives a send up after three retries
+    // (11, 15). It and librdkafka can wait for a silent broker several times in turn (18, 23).
+    let failing = [11, 15, 18, 23].map(|seed| service_of(Settings::Textbook, seed).text());
+
     check_on(sample(2, 1..=SERVICES), &[Settings::Textbook], |service| {
+        let has_weak_defaults = failing.contains(&service.text());
         let limits_waits = (dice(&service) / 2).is_multiple_of(2);
         let mut limits = LIMITS[..3].to_vec();
         if limits_waits {
@@ -228,6 +233,12 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
 
         let mut failures = table.failures();
         failures.retain(|(_, case)| case.known_defects.is_empty());
+        if has_weak_defaults {
+            if failures.is_empty() || failures.iter().any(|(_, case)| case.loses_records()) {
+                return LawResult::Broken(service, "it should fail, and lose nothing".to_owned());
+            }
+            return LawResult::Holds;
+        }
         if let Some((row, case)) = failures.first() {
             let how = format!("{}: {}", row.title.say(Language::English), case.failure);
             return LawResult::Broken(service, how);

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use faultline_config::{GroupProtocol, is_of_one_protocol};
 use faultline_explanation::WhatHappened;
 use faultline_protocol::observe::Limit;
 use faultline_scenario::{Output, Role, Variant, Workload};
@@ -179,7 +180,8 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
     for workload in &variant.workloads {
         let is_producer = matches!(workload.role, Role::Producer { .. });
         let library = workload.library_with(key);
-        let has_key = library.is_some_and(|it| is_producer || !it.is_only_for_producers(key));
+        let has_key = library.is_some_and(|it| is_producer || !it.is_only_for_producers(key))
+            && !is_timer_of_brokers(key, workload);
         let [own, _] = workload.entries(None);
 
         if is_producer == (place == Place::Producer) && has_key && is_higher(own.get(key)) {
@@ -195,6 +197,12 @@ fn lowered(variant: &Variant, place: Place, key: &str, value: u64) -> Option<Edi
         }
     }
     libraries::only_shorter(libraries::accepted(edit, variant), variant)
+}
+
+/// Under the consumer protocol (KIP-848), a member refuses a session of its own.
+fn is_timer_of_brokers(key: &str, member: &Workload) -> bool {
+    let protocol = member.consumer_config().map(|config| config.group_protocol);
+    protocol == Some(GroupProtocol::Consumer) && is_of_one_protocol(key)
 }
 
 /// The candidates that loosen the limits of a timeline. Against a wait, more patience is no help.
