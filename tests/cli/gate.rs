@@ -51,6 +51,18 @@ fn only_a_pass_that_bad_luck_could_turn_says_so() {
 }
 
 #[test]
+#[ignore = "slow; `cargo xtask test system` runs it"]
+fn one_note_names_all_incidents_that_bad_luck_could_turn() {
+    let limited = ONE_ZONE.replace("lost = 0", "write-outage = '< 89s'");
+    let tolerance = "racks = 1, kinds = ['power-loss', 'pause'], clients = []";
+    let here = directory_with(&limited.replace("racks = 1", tolerance));
+
+    let text = printed("faultline fuzz mine.toml --seeds 1", &here).replace('\n', " ");
+    assert!(text.contains("loses power or the servers of a rack freeze, two more"), "{text}");
+    assert_eq!(text.matches("two more request timeouts").count(), 1, "{text}");
+}
+
+#[test]
 fn a_campaign_without_an_effective_fault_does_not_pass() {
     for table in [
         "racks = 0",

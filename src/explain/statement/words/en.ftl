@@ -196,7 +196,7 @@ line-waited = {$client} {$awaited ->
     [seek] stopped reading {the-partition} for {$total_ms} after an error
     [processing] spent {$total_ms} processing records
     [commit] waited {$total_ms} for synchronous commits
-   *[restart] was not running for {$total_ms}
+   *[restart] was not running for at least {$total_ms}
     }{with-error}
 the-partition = {$partition ->
     [null] a partition

@@ -66,7 +66,7 @@ impl FixReport {
                 .collect(),
             not_reached: rows(IncidentResult::NotReached).map(title).collect(),
             is_on_copy: after.rates().is_some(),
-            close_pass: after.rows.iter().find_map(close_pass),
+            close_pass: close_pass(&after.rows),
             failed_seeds: seeds_that(false),
             passed: rows(IncidentResult::Passed).map(|row| label(row, &before.variant)).collect(),
             passed_seeds: seeds_that(true),

@@ -669,8 +669,8 @@ impl Report {
 
         // The terminal shows a table before its confirmation, and so without this note.
         let rows = self.incidents.iter().flatten().map(|incident| &incident.row);
-        let late_notes = rows.filter(|row| row.fails_only_on_copy).filter_map(table::close_pass);
-        for remark in self.remarks().into_iter().chain(late_notes) {
+        let late_note = table::close_pass(rows.filter(|row| row.fails_only_on_copy));
+        for remark in self.remarks().into_iter().chain(late_note) {
             text.push('\n');
             wrap(&mut text, &remark, "", look);
         }

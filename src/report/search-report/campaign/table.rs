@@ -230,13 +230,17 @@ impl Column {
     }
 }
 
-/// The note on the [close waits](Row::close_waits) of a row.
-pub(super) fn close_pass(row: &Row) -> Option<String> {
-    if row.close_waits.is_empty() {
+/// The note on the [close waits](Row::close_waits) of some rows.
+pub(super) fn close_pass<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Option<String> {
+    let close = rows.into_iter().filter(|row| !row.close_waits.is_empty()).collect_vec();
+    if close.is_empty() {
         return None;
     }
-    let clause = row.title.say(Language::English);
-    let waits = list(&row.close_waits);
+
+    let clause =
+        close.iter().map(|row| row.title.say(Language::English)).sorted().dedup().join(" or ");
+    let waits = close.iter().flat_map(|row| row.close_waits.clone()).sorted().dedup();
+    let waits = list(&waits.collect_vec());
     Some(format!(
         "When {clause}, two more request timeouts would break the limit on {waits}. That may \
          happen in rare runs, if a client asks a silent broker by chance."
@@ -247,7 +251,7 @@ pub(super) fn close_pass(row: &Row) -> Option<String> {
 fn notes(table: &Table, is_brief: bool) -> Vec<String> {
     let mut notes = vec![marks(table, is_brief), assumptions(table)];
 
-    notes.extend(table.rows.iter().filter_map(close_pass));
+    notes.extend(close_pass(&table.rows));
 
     let timers = table.timers_left();
     if !timers.is_empty() {
