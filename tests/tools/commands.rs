@@ -96,6 +96,21 @@ fn the_seed_decides_random_bytes_and_process_ids_are_fixed() {
     assert_ne!(first, other);
 }
 
+/// `stat` asks with `statx`, and `find` with `newfstatat`.
+#[test]
+fn the_mounts_of_a_run_are_numbered_as_it_meets_them() {
+    let Some(here) = place() else { return };
+    let (_, text) = shell(
+        here.path(),
+        "1",
+        "echo $(stat -c %d . /proc) $(find . /proc -maxdepth 0 -printf '%D ') end",
+    );
+
+    // The host's own files may have no disk either, and then take a number too.
+    let has = |[own, other]: [u8; 2]| text.contains(&format!("s {own} {other} {own} {other} end"));
+    assert!([[1, 2], [2, 1], [2, 3], [3, 2], [1, 3], [3, 1]].into_iter().any(has), "{text}");
+}
+
 #[test]
 fn a_write_that_exceeds_a_pipe_waits_for_its_reader() {
     let Some(here) = place() else { return };

@@ -16,7 +16,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::{ForkResult, Pid, getgid, getuid, sethostname};
 use seccompiler::{SeccompAction, SeccompFilter, TargetArch};
 
-use super::{calls, sys};
+use super::{calls, devices, sys};
 use crate::{Launch, PRIVATE_DIRECTORY};
 
 pub const FORBIDDEN: &str = "this system or container forbids it";
@@ -202,9 +202,12 @@ pub fn spawn(launch: &Launch, terminal: &OwnedFd, stdout: Option<&fs::File>) -> 
         launch.directory.display()
     );
 
-    let traced = calls::TRACED.iter().map(|call| (call.id().into(), Vec::new())).collect();
+    let mut traced = calls::TRACED.to_vec();
+    if launch.files.is_some() {
+        traced.extend(devices::CALLS);
+    }
     let filter = SeccompFilter::new(
-        traced,
+        traced.iter().map(|call| (call.id().into(), Vec::new())).collect(),
         SeccompAction::Allow,
         SeccompAction::Trace(0),
         TargetArch::x86_64,

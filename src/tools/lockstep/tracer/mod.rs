@@ -5,6 +5,7 @@
 //! the thread waits in a table here. When all threads wait, the turn is over.
 
 mod calls;
+mod devices;
 mod files;
 mod isolate;
 mod memory;
@@ -64,6 +65,7 @@ struct Tracer {
     serial: u32,
     /// A descriptor may have become ready since the last look.
     is_dirty: bool,
+    devices: devices::Devices,
     /// The device number of the terminal.
     terminal: u64,
     watched_file: Option<PathBuf>,
@@ -166,6 +168,7 @@ impl Tracer {
             links: BTreeMap::new(),
             serial: 0,
             is_dirty: false,
+            devices: devices::Devices::default(),
             terminal: nix::sys::stat::fstat(terminal)?.st_rdev,
             watched_file: launch.watched_file.as_ref().map(|file| launch.directory.join(file)),
             watched_directory: launch.watched_directory.clone(),

@@ -17,7 +17,7 @@ use super::isolate::FORBIDDEN;
 use super::memory::{Memory, Syscall};
 use super::sys::{self, Clock};
 use super::timers::Handle;
-use super::{MICROSECOND, NEVER, Tracer, UPTIME};
+use super::{MICROSECOND, NEVER, Tracer, UPTIME, devices};
 
 pub struct Process {
     pub pidfd: OwnedFd,
@@ -146,8 +146,12 @@ impl Tracer {
 
             match status >> 16 {
                 libc::PTRACE_EVENT_SECCOMP => {
-                    self.thread(tid).call = Some(Syscall::of(pid, tid)?);
-                    return Ok(());
+                    let next = Syscall::of(pid, tid)?;
+                    if !devices::CALLS.contains(&next.name) {
+                        self.thread(tid).call = Some(next);
+                        return Ok(());
+                    }
+                    self.devices.perform(next)?;
                 }
                 libc::PTRACE_EVENT_EXEC => {
                     tid = pid;
