@@ -98,17 +98,19 @@ fn the_seed_decides_random_bytes_and_process_ids_are_fixed() {
 
 /// `stat` asks with `statx`, and `find` with `newfstatat`.
 #[test]
-fn the_mounts_of_a_run_are_numbered_as_it_meets_them() {
+fn runs_at_the_same_time_see_the_same_numbers_for_their_mounts() {
+    const SCRIPT: &str = "echo $(stat -c %d . /proc) $(find . /proc -maxdepth 0 -printf '%D ') end";
     let Some(here) = place() else { return };
-    let (_, text) = shell(
-        here.path(),
-        "1",
-        "echo $(stat -c %d . /proc) $(find . /proc -maxdepth 0 -printf '%D ') end",
-    );
+    let texts = std::thread::scope(|scope| {
+        let runs = [(); 4].map(|()| scope.spawn(|| shell(here.path(), "1", SCRIPT).1));
+        runs.map(|run| run.join().unwrap())
+    });
+    assert!(texts.iter().all(|text| *text == texts[0]), "{texts:?}");
 
     // The host's own files may have no disk either, and then take a number too.
-    let has = |[own, other]: [u8; 2]| text.contains(&format!("s {own} {other} {own} {other} end"));
-    assert!([[1, 2], [2, 1], [2, 3], [3, 2], [1, 3], [3, 1]].into_iter().any(has), "{text}");
+    let has =
+        |[own, other]: [u8; 2]| texts[0].contains(&format!("s {own} {other} {own} {other} end"));
+    assert!([[1, 2], [2, 1], [2, 3], [3, 2], [1, 3], [3, 1]].into_iter().any(has), "{texts:?}");
 }
 
 #[test]

@@ -11,7 +11,6 @@ use faultline_trace::{MemberEvent, SUPERVISOR, TraceEvent, TraceKind};
 use faultline_world::name::Name;
 
 use crate::Moment;
-use crate::writes::OUTAGE_BEYOND;
 
 const PAUSE: Action = Action::Process(ProcessAction::Pause);
 const RESUME: Action = Action::Process(ProcessAction::Resume);
@@ -74,14 +73,12 @@ impl Absences {
         }
     }
 
-    /// The absences of a producer up to `now`, in their order. One that is too short for an outage
-    /// interrupts none either.
+    /// The absences of a producer up to `now`.
     pub fn of(&self, producer: Name, now: Moment) -> Vec<Range<Moment>> {
         let Some(member) = self.members.iter().find(|it| *it.name == *producer) else {
             return Vec::new();
         };
-        let all = member.absences.iter().cloned().chain(member.absent_since.map(|from| from..now));
-        all.filter(|absence| absence.end.since(absence.start) > OUTAGE_BEYOND).collect()
+        member.absences.iter().cloned().chain(member.absent_since.map(|from| from..now)).collect()
     }
 }
 

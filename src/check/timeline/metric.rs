@@ -103,7 +103,7 @@ pub enum Metric {
     /// than replicas.
     UnderReplicated,
     /// The longest time in which some producer wanted to write to a partition and got no
-    /// acknowledgement. Waits up to one second count as zero, as do those of a frozen or isolated
+    /// acknowledgement. Waits up to one second count as zero, as does a `pause` or `isolate` of one
     /// member of a stage while another one runs.
     WriteOutage,
     /// All write outages of the worst partition together.

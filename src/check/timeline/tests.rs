@@ -129,7 +129,7 @@ fn outages(script: &str) -> Vec<Vec<u64>> {
 }
 
 #[test]
-fn the_absence_of_a_member_interrupts_its_wait_while_another_one_runs() {
+fn an_absence_that_is_most_of_a_wait_is_cut_out_while_another_member_runs() {
     const STAGE: &str = "# A stage.
         topic = [{ name = 'in', replication-factor = 3 }, { name = 't', replication-factor = 3 }]
         workload = [{ kind = 'produce', topic = 'in', records = 1, acks = 'all' },
@@ -143,19 +143,21 @@ fn the_absence_of_a_member_interrupts_its_wait_while_another_one_runs() {
         ("10 fault consumer-1 0, 50 fault-ends 0", 10),
         ("10 fault consumer-1 1, 50 fault-ends 1", 10),
         ("10 fault consumer-1 0", 0),
-        ("10 fault consumer-1 0, 20 fault consumer-1 2", 40),
+        ("10 fault consumer-1 0, 40 fault consumer-1 2", 20),
         ("10 fault consumer-1 1, 20 fault consumer-1 2", 0),
-        ("10 fault consumer-1 0, 30 starts", 30),
+        ("10 fault consumer-1 0, 45 starts", 15),
         ("10 fault consumer-1 0, 20 fault consumer-1 1, 30 fault-ends 0, 40 fault-ends 1", 20),
-        ("25 fault consumer-1 0, 50 fault-ends 0", 15),
-        ("25 fault consumer-1 0, 26 fault-ends 0", 50),
+        ("22 fault consumer-1 0, 55 fault-ends 0", 12),
+        // It has only happened during an outage.
+        ("35 fault consumer-1 0, 37 fault-ends 0", 50),
+        ("25 fault consumer-1 0, 50 fault-ends 0", 50),
         ("10 fault consumer-2 0, 50 fault-ends 0", 50),
         // Nobody can take over.
         ("10 fault consumer-1 consumer-2 0, 50 fault-ends 0", 50),
         ("10 fault consumer-1 0, 10 fault consumer-2 1", 50),
         ("10 peer-crashes, 10 fault consumer-1 0", 50),
         ("10 fault consumer-1 0, 40 peer-crashes", 20),
-        ("10 peer-crashes, 10 fault consumer-1 0, 35 peer-starts", 25),
+        ("10 peer-crashes, 10 fault consumer-1 0, 30 peer-starts", 20),
     ] {
         let script = format!("0 peer-starts, 10 member-sent a 0, {faults}, 60 member-acked a 0");
         assert_eq!(after_in(STAGE, &script).longest_write_outage().as_secs(), seconds, "{faults}");

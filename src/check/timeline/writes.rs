@@ -18,7 +18,8 @@
 //! - A transaction stays open as long as its application likes. Its records wait from the call that
 //!   ends it, or that adds its offsets.
 //! - A member's failed output stops counting when the member loses the partitions of its input.
-//! - The crash of a member ends its wait, and its absence (see `absences`) interrupts it.
+//! - The crash of a member ends its wait. Its absence (see `absences`) is cut out of a wait if it
+//!   is more than half of it. A shorter one has only happened during an outage.
 //! - A producer with acks=0 waits for nothing.
 
 use std::ops::Range;
@@ -61,17 +62,15 @@ impl Outage {
         self.until.since(self.from)
     }
 
-    /// What is left of it around some times, which are in their order.
-    fn outside(mut self, times: &[Range<Moment>]) -> Vec<Outage> {
-        let mut parts = Vec::new();
-        for time in times {
-            if time.start < self.until && self.from < time.end {
-                parts.push(Outage { until: time.start, is_acknowledged: false, ..self });
-                self.from = time.end;
-            }
-        }
-        parts.push(self);
-        parts
+    /// Its parts before and after the absence that is more than half of it, or else all of it.
+    fn without(self, absences: &[Range<Moment>]) -> Vec<Outage> {
+        let fills_most = |absence: &&Range<Moment>| {
+            absence.end.min(self.until).since(absence.start.max(self.from)) * 2 > self.length()
+        };
+        let Some(absence) = absences.iter().find(fills_most) else { return vec![self] };
+
+        let before = Outage { until: absence.start, is_acknowledged: false, ..self };
+        vec![before, Outage { from: absence.end, ..self }]
     }
 }
 
@@ -131,7 +130,7 @@ impl Timeline {
             let current = self.writes.current_outage(partition, self.now);
             let absences = self.absences.of(self.writes.topics[partition.topic].producer, self.now);
             let whole = partition.outages.iter().copied().chain(current);
-            let parts = whole.flat_map(|outage| outage.outside(&absences));
+            let parts = whole.flat_map(|outage| outage.without(&absences));
             all[partition.created].extend(parts.filter(|part| part.length() > partition.limit));
         }
 

@@ -112,13 +112,13 @@ impl Variant {
         self.producers().map(|(.., config)| config.linger).max().unwrap_or_default()
     }
 
-    /// The other members of a client's group.
+    /// The other members of a client's group that have an output.
     pub fn peers_of(&self, client: &Workload) -> impl Iterator<Item = &Workload> {
         fn group(client: &Workload) -> Option<&String> {
             client.membership().map(|membership| &membership.group)
         }
         let others = self.workloads.iter().filter(|other| other.name != client.name);
-        others.filter(|other| group(other).is_some() && group(other) == group(client))
+        others.filter(|other| other.output().is_some() && group(other) == group(client))
     }
 
     /// Whether any client writes in transactions.

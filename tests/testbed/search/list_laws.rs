@@ -92,8 +92,8 @@ fn groups_get_a_list_and_without_the_lines_of_one_the_limit_that_they_name_is_br
 fn a_list_whose_table_passes_also_holds_if_a_rack_freezes_at_other_moments() {
     const LIMIT_MS: u64 = 27_000;
 
-    // The first one waits for a frozen broker several times in turn, but only on some seeds.
-    check_on(sample(1, (1..=11).rev()), &[Settings::Textbook], |service| {
+    // Service 11 waits for a frozen broker several times in turn, but only on some seeds.
+    check_on(sample(1, [11, 12].into_iter().chain(1..=10)), &[Settings::Textbook], |service| {
         let first_ms = 5_000 + dice(&service) % 2_000;
         let mut service = in_danger(service);
         service.tolerate = "racks = 1\nkinds = ['power-loss', 'pause']\nclients = []".to_owned();

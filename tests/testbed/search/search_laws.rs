@@ -15,7 +15,7 @@ use faultline_fuzz::shard::{self, Head, Kept, Shard};
 use faultline_run_report::{Language, Metric, Owner, Step, Verdict};
 use faultline_scenario::{Fault, Scenario};
 use faultline_testkit::sample;
-use faultline_trial::Workers;
+use faultline_trial::{Cell, Workers};
 use itertools::Itertools as _;
 
 use crate::explain::laws::{LawResult, check_on, checked, service_of};
@@ -197,12 +197,13 @@ fn the_row_without_faults_agrees_with_the_run_of_the_same_load() {
 #[test]
 #[ignore = "slow; `cargo xtask test system` runs it"]
 fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
-    // The defaults of a library break a limit of these. sarama gives a send up after three retries
-    // (11, 15). It and librdkafka can wait for a silent broker several times in turn (18, 23).
-    let failing = [11, 15, 18, 23].map(|seed| service_of(Settings::Textbook, seed).text());
+    // FIXME: Textbook settings should also replace these defaults. sarama fails a send after three
+    // retries (11, 15). It and librdkafka can wait for a silent broker several times (18, 23).
+    let failing = [(11, "failed"), (15, "failed"), (18, "processing-delay"), (23, "write-outage")]
+        .map(|(seed, limit)| (service_of(Settings::Textbook, seed).text(), limit));
 
     check_on(sample(2, 1..=SERVICES), &[Settings::Textbook], |service| {
-        let has_weak_defaults = failing.contains(&service.text());
+        let known_failure = failing.iter().find(|(text, _)| *text == service.text());
         let limits_waits = (dice(&service) / 2).is_multiple_of(2);
         let mut limits = LIMITS[..3].to_vec();
         if limits_waits {
@@ -233,11 +234,16 @@ fn a_textbook_service_meets_the_danger_of_each_incident_and_passes() {
 
         let mut failures = table.failures();
         failures.retain(|(_, case)| case.known_defects.is_empty());
-        if has_weak_defaults {
-            if failures.is_empty() || failures.iter().any(|(_, case)| case.loses_records()) {
-                return LawResult::Broken(service, "it should fail, and lose nothing".to_owned());
+        if let Some((_, limit)) = known_failure {
+            let mut cells = failures.iter().flat_map(|(_, case)| &case.failed);
+            if !cells.any(|cell| cell.metric == *limit) {
+                return LawResult::Broken(service, format!("it no longer breaks {limit}"));
             }
-            return LawResult::Holds;
+
+            let is_of_waiting = |cell: &Cell| {
+                cell.limited_metric().is_some_and(|it| it.is_time() || it == Metric::Failed)
+            };
+            failures.retain(|(_, it)| it.failed.is_empty() || !it.failed.iter().all(is_of_waiting));
         }
         if let Some((row, case)) = failures.first() {
             let how = format!("{}: {}", row.title.say(Language::English), case.failure);

@@ -48,10 +48,10 @@ impl Devices {
     }
 
     fn minor_for(&mut self, real: u32) -> u32 {
-        let index = self.0.iter().position(|known| *known == real).unwrap_or(self.0.len());
-        if index == self.0.len() {
-            self.0.push(real);
+        if let Some(index) = self.0.iter().position(|known| *known == real) {
+            return index as u32 + 1;
         }
-        index as u32 + 1
+        self.0.push(real);
+        self.0.len() as u32
     }
 }

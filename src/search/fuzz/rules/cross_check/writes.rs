@@ -262,7 +262,7 @@ impl Sends {
             let ranges = ranges().map(|range| range.start.max(first)..range.end);
 
             let stretches = run.stretches(ranges, acks(partition)).into_iter();
-            for stretch in stretches.flat_map(|whole| without(whole, &absences)) {
+            for stretch in stretches.flat_map(|whole| without(run, whole, &absences)) {
                 if run.length(stretch.clone()) > limit {
                     let is_acknowledged = acks(partition).binary_search(&stretch.end).is_ok();
                     all.push((partition, (stretch, is_acknowledged)));
@@ -376,8 +376,7 @@ fn is_failed_send(event: &TraceKind) -> bool {
     }
 }
 
-/// The times of more than a second in which a member was frozen or isolated, and another one of its
-/// group was neither that nor down.
+/// The times in which a member was frozen or isolated, and a peer was neither that nor down.
 fn absences(run: &CompleteRun<'_>, member: Name) -> Vec<Range<usize>> {
     let Some(own) = run.variant.workloads.iter().find(|it| it.name == *member) else {
         return Vec::new();
@@ -388,11 +387,17 @@ fn absences(run: &CompleteRun<'_>, member: Name) -> Vec<Range<usize>> {
     }
 
     let peers = run.variant.peers_of(own).map(|peer| at_work(run, peer)).collect_vec();
-    let is_absent = |at: &usize| held[*at] && peers.iter().any(|works| works[*at]);
-    let changes = (0..run.trace.len()).dedup_by(|one, next| is_absent(one) == is_absent(next));
-    let all = changes.tuple_windows().filter(|(from, _)| is_absent(from));
-    let all = all.map(|(from, until)| from..until);
-    all.filter(|absence| run.length(absence.clone()) > Duration::from_secs(1)).collect()
+    let mut all = Vec::new();
+    let mut since = None;
+    for (at, is_held) in held.into_iter().enumerate() {
+        if is_held && peers.iter().any(|works| works[at]) {
+            since.get_or_insert(at);
+        } else if let Some(from) = since.take() {
+            all.push(from..at);
+        }
+    }
+    assert!(since.is_none(), "a complete run has ended its faults");
+    all
 }
 
 /// Whether a client is frozen or isolated after each event.
@@ -432,12 +437,19 @@ fn at_work(run: &CompleteRun<'_>, member: &Workload) -> Vec<bool> {
     run.trace.iter().zip(held(run, member)).map(after).collect()
 }
 
-/// The parts of a stretch before, between and after some `gaps`.
-fn without(stretch: Range<usize>, gaps: &[Range<usize>]) -> Vec<Range<usize>> {
-    let ends = gaps.iter().flat_map(|gap| [gap.start, gap.end]);
-    let ends = [0].into_iter().chain(ends).chain([usize::MAX]);
-    let ends = ends.map(|at| at.clamp(stretch.start, stretch.end));
-    ends.tuples().map(|(from, until)| from..until).collect()
+/// The parts of a stretch around the gap that is more than half of it, or else all of it.
+fn without(
+    run: &CompleteRun<'_>,
+    stretch: Range<usize>,
+    gaps: &[Range<usize>],
+) -> Vec<Range<usize>> {
+    for gap in gaps {
+        let [from, until] = [gap.start, gap.end].map(|at| at.clamp(stretch.start, stretch.end));
+        if 2 * run.length(from..until) > run.length(stretch.clone()) {
+            return vec![stretch.start..from, until..stretch.end];
+        }
+    }
+    vec![stretch]
 }
 
 /// Shorter waits are no outages.

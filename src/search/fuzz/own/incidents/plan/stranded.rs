@@ -21,7 +21,8 @@ impl Planner<'_> {
                 if limits.is_empty() {
                     continue;
                 }
-                let sort = (limits, client.topics(), client.entries(None));
+                let group = client.membership().map(|membership| &membership.group);
+                let sort = (limits, client.topics(), group, client.entries(None));
                 if sorts.contains(&sort) {
                     continue;
                 }
