@@ -74,7 +74,8 @@ fn groups_get_a_list_and_without_the_lines_of_one_the_limit_that_they_name_is_br
             if set.is_empty() {
                 continue;
             }
-            let (_, without) = with_overrides(&fixed, &list.scenario, &[set.clone()]).unwrap();
+            let (_, without) =
+                with_overrides(&fixed, &list.scenario, std::slice::from_ref(&set)).unwrap();
 
             if !breaks_one_of(&lines[0].limits, &without) {
                 let how = format!("`{set}` does not break {:?}", lines[0].limits);
