@@ -1,7 +1,7 @@
 //! Gives the mounts of a run the same device numbers each time.
 //!
-//! The kernel takes the number of an overlay from a pool that all runs on a host share. A JVM hashes
-//! the key of each jar with it, and the collisions of those keys decide when it compiles.
+//! The kernel takes the number of an overlay from a pool that all runs on a host share. A JVM
+//! hashes the key of each jar with it, and the collisions of those keys decide when it compiles.
 
 use std::mem::offset_of;
 

@@ -100,8 +100,8 @@ impl<'a> Planner<'a> {
         self.lag(links, self.timeouts.short * 9 / 10, focus.start(), length)
     }
 
-    /// Slows the links from followers to leaders. Those of combined nodes also carry the quorum, for
-    /// which such a delay is a cut. So there the fetches alone get the delay of a round trip.
+    /// Slows the links from followers to leaders. Those of combined nodes also carry the quorum,
+    /// for which such a delay is a cut. So there the fetches alone get the delay of a round trip.
     fn lag(&self, links: Links, by: Duration, start: Start, length: Duration) -> Fault {
         if !self.variant.cluster.is_combined {
             return delay(links, by, start, length);
